@@ -1,5 +1,6 @@
 # Alerts for Prometheus, after the table in docs/specs/telemetry.md. "page" wakes somebody, "ticket" waits for the morning.
-# The job is called causeway here; thresholds are for you to set, first of all the recovery point objective.
+# The job is called causeway here; thresholds are for you to set, first of all the recovery point objective of streams.
+# A link has its own: causeway link update NAME --rpo-seconds N --rto-seconds N
 groups:
   - name: causeway
     rules:
@@ -11,13 +12,87 @@ groups:
           summary: "{{ $labels.stream }}: {{ $value }} queues stopped, action needed"
           description: "causeway partition list {{ $labels.stream }} names the ranges and the commands. The rest of the stream goes on."
 
+      # Streams of a link with an RPO objective are reported by CausewayLinkRecoveryPointMissed.
       - alert: CausewayRecoveryPointMissed
-        expr: max by (stream) (causeway_stream_rpo_seconds) > 60
+        expr: max by (stream) (causeway_stream_rpo_seconds) > 60 unless on (stream) (causeway_link_stream_info and on (link) causeway_link_rpo_objective_seconds)
         for: 2m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.stream }}: up to {{ $value | humanizeDuration }} of messages would be lost with the source"
           description: "causeway status says whether it is interrupted, catching up or slow."
+
+      - alert: CausewayLinkRecoveryPointMissed
+        expr: max by (link) (causeway_link_rpo_seconds) > max by (link) (causeway_link_rpo_objective_seconds)
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.link }} misses its RPO: up to {{ $value | humanizeDuration }} of messages would be lost"
+          description: "causeway link show {{ $labels.link }} names the topics that are behind."
+
+      - alert: CausewayLinkRecoveryPointUnknown
+        expr: max by (link) (causeway_link_rpo_objective_seconds) unless max by (link) (causeway_link_rpo_seconds)
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "the RPO of {{ $labels.link }} is not known"
+          description: "causeway link show {{ $labels.link }} names the topics without one."
+
+      - alert: CausewayLinkRecoveryTimeMissed
+        expr: max by (link) (causeway_link_rto_seconds) > max by (link) (causeway_link_rto_objective_seconds)
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.link }} misses its RTO: a failover would take {{ $value | humanizeDuration }}"
+          description: "The brokers of the standby answer slowly: causeway link readiness {{ $labels.link }}"
+
+      - alert: CausewayLinkNotReady
+        expr: max by (link, check) (causeway_link_check{verdict="not_ready"}) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.link }} is not ready for a failover: {{ $labels.check }}"
+          description: "causeway link readiness {{ $labels.link }} says why, and what to do."
+
+      # Settings and objectives have alerts of their own.
+      - alert: CausewayLinkAtRisk
+        expr: max by (link, check) (causeway_link_check{verdict="at_risk",check!~"settings|objective"}) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "a failover of {{ $labels.link }} is at risk: {{ $labels.check }}"
+          description: "causeway link readiness {{ $labels.link }} says why, and what to do."
+
+      - alert: CausewayLinkOffsetsBehind
+        expr: max by (link, group) (causeway_link_group_repeated_messages) > 100000
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.group }} would consume {{ $value | humanize }} messages again after a failover of {{ $labels.link }}"
+          description: "causeway link groups {{ $labels.link }} says why."
+
+      - alert: CausewayLinkDrift
+        expr: max by (link) (causeway_link_drift_settings) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} settings differ at the standby of {{ $labels.link }}"
+          description: "causeway link drift {{ $labels.link }} names them."
+
+      - alert: CausewayLinkUndecided
+        expr: max by (link) (causeway_link_undecided) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "messages that a failover of {{ $labels.link }} left behind wait for a decision"
+          description: "causeway link divergence {{ $labels.link }} lists them. Decide before retention removes them."
+
+      - alert: CausewayLinkNotMeasured
+        expr: max by (link) (causeway_link_reporting) unless max by (link) (causeway_link_readiness)
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "no node reports the readiness of {{ $labels.link }}"
+          description: "Other alerts of the link cannot fire. The cluster has no leader, or Prometheus does not scrape it."
 
       - alert: CausewayNodeDown
         expr: up{job="causeway"} == 0 or absent(causeway_build_info)

@@ -103,6 +103,7 @@ async function editsKeepTheRest(user) {
     target: "hohhot",
     topics: { include: ["none-*"] },
     groups: { include: [] },
+    objective: { rpo_seconds: 30 },
   };
   const target = {
     id: "hook",
@@ -127,7 +128,7 @@ async function editsKeepTheRest(user) {
       "4. Target",
       fields("source", "target", "transform", "run", "rule_version"),
     ],
-    ["links", link, "links/quiet", "Edit", fields("topics", "groups", "mapping")],
+    ["links", link, "links/quiet", "Edit", fields("topics", "groups", "mapping", "objective")],
     ["rules", rule, "buses/shop", "Edit aliases/hook", fields("settings")],
     ["networks", network, "networks", "Edit two-ways", fields("paths", "limits")],
   ]) {
@@ -140,6 +141,12 @@ async function editsKeepTheRest(user) {
     await saved();
     assert.deepEqual(kept(await ask("get", to)), before, kind);
   }
+  await show(user, "links/quiet", ".facts");
+  await user.sees("RPO 30 s");
+  await user.press("Edit");
+  await user.dialog.getByText("More settings").click();
+  await user.submit({ "RPO objective in seconds": "" }, "Save", /objective/);
+  assert.equal((await ask("get", "/v1/links/quiet")).objective, undefined, "an empty field removes the objective");
   for (const [view, name] of [
     ["streams/refunds", "refunds"],
     ["links/quiet", "quiet"],

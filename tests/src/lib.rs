@@ -32,6 +32,7 @@ pub mod orders;
 pub mod ports;
 pub mod process;
 pub mod product;
+pub mod prometheus;
 pub mod proxy;
 pub mod python;
 pub mod random;

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use causeway_tests::brokers::{Cluster, ClusterSettings, Version};
@@ -14,8 +13,8 @@ use causeway_tests::browser;
 use causeway_tests::java::{self, Outgoing};
 use causeway_tests::members::Members;
 use causeway_tests::ports::Ports;
-use causeway_tests::process::Process;
-use causeway_tests::scenario::node::{Node, NodeSettings};
+use causeway_tests::prometheus::Prometheus;
+use causeway_tests::scenario::node::NodeSettings;
 use causeway_tests::web::{Response, Web};
 use serde_json::{Value, json};
 
@@ -92,21 +91,6 @@ fn messages(cluster: &Cluster, topic: &str, wanted: i64) -> i64 {
     cluster.admin().messages(topic, QUEUES)
 }
 
-fn start_prometheus(folder: &Path, address: &str, nodes: &[&Node]) -> Process {
-    let job = json!({
-        "job_name": "causeway",
-        "scrape_interval": "1s",
-        "authorization": { "credentials": nodes[0].token() },
-        "static_configs": [{ "targets": nodes.iter().map(|node| node.address()).collect::<Vec<_>>() }],
-    });
-    let config = folder.join("prometheus.yml");
-    std::fs::write(&config, json!({ "scrape_configs": [job] }).to_string()).unwrap();
-    let mut command = Command::new("prometheus");
-    command.arg("--config.file").arg(config).arg("--storage.tsdb.path").arg(folder.join("series"));
-    command.args(["--web.listen-address", address]);
-    Process::start("prometheus", command, &folder.join("prometheus.log"))
-}
-
 fn pictures_in(folder: &Path) -> BTreeSet<String> {
     std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
@@ -132,7 +116,7 @@ fn operators_do_their_work_in_the_console() {
         .text("oidc.user_suffix", "@example.com");
     settings.environment.push(("CLIENT_SECRET".to_owned(), CLIENT_SECRET.to_owned()));
     let nodes = Members::found(&folder.path().join("nodes"), &["hohhot"; 3], &settings);
-    let _prometheus = start_prometheus(folder.path(), &prometheus, &[0, 1, 2].map(|place| nodes.node(place)));
+    let _prometheus = Prometheus::start(folder.path(), &prometheus, &[0, 1, 2].map(|place| nodes.node(place)));
     let webhook = Web::start(|_| Response::new(200, "ok"));
 
     let docs = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs");

@@ -31,6 +31,7 @@ pub mod link;
 pub mod name;
 pub mod network;
 pub mod node;
+pub mod objective;
 pub mod operation;
 pub mod outcome;
 pub mod partition;

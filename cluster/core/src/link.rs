@@ -17,6 +17,7 @@ use crate::delayed;
 use crate::delivery::Delivery;
 use crate::ids::{LinkId, Timestamp};
 use crate::name::{MAXIMUM_NAME_BYTES, Name, plain};
+use crate::objective::Objective;
 use crate::operation::{Operation, OperationStep};
 use crate::outcome::SwitchRefusal;
 use crate::pattern;
@@ -202,6 +203,7 @@ pub struct LinkSpec {
     pub about: Arc<About>,
     /// Consumer groups whose dead-letter topics are replicated.
     pub dead_letters: Selection,
+    pub objective: Objective,
 }
 
 impl LinkSpec {
@@ -419,6 +421,7 @@ mod tests {
             policies: vec![policy(&["orders-eu", "x"], "eu"), policy(&["orders*"], "all")],
             about: Arc::default(),
             dead_letters: Selection::default(),
+            objective: Default::default(),
         };
         Link::new(LinkId(7), spec, 7, Timestamp(9))
     }

@@ -44,6 +44,7 @@ fn spec(excluded: &[&str], tags: &str) -> LinkSpec {
         policies: vec![TopicPolicy { topics: patterns(&["orders*"]), options }],
         about: Arc::default(),
         dead_letters: Selection::default(),
+        objective: Default::default(),
     }
 }
 

@@ -13,6 +13,7 @@ use causeway_core::ids::{InstanceIdentity, StreamId, Timestamp};
 use causeway_core::instance::{InstanceSpec, KnownBroker, Protocol, StoreMark};
 use causeway_core::link::{Direction, LinkSpec, Pattern, Selection, TopicMapping};
 use causeway_core::name::Name;
+use causeway_core::objective::Objective;
 use causeway_core::outcome::Outcome;
 use causeway_core::source_queue::{QueuePhase, SourceQueue};
 use causeway_core::state::State;
@@ -59,6 +60,7 @@ fn link() -> LinkSpec {
         policies: Vec::new(),
         about: Arc::default(),
         dead_letters: Selection::default(),
+        objective: Default::default(),
     }
 }
 
@@ -121,6 +123,8 @@ fn a_command_is_as_old_as_its_specification_allows() {
     let dead_letters = Selection { include: vec![Pattern::everything()], exclude: Vec::new() };
     let links = [link(), LinkSpec { dead_letters, ..link() }].map(|spec| Command::put_link(spec, None).since());
     assert_eq!(links, [5, 6]);
+    let objective = Objective { rpo_seconds: Some(30), rto_seconds: None };
+    assert_eq!(Command::put_link(LinkSpec { objective, ..link() }, None).since(), 6);
 }
 
 #[test]
@@ -137,6 +141,10 @@ fn what_version_5_cannot_express_is_not_written_in_its_form() {
         Command::put_user(UserSpec { topics: vec![TopicPattern::new("payments*").unwrap()], ..user() }, None),
         Command::put_link(
             LinkSpec { dead_letters: Selection { include: everything(), exclude: Vec::new() }, ..link() },
+            None,
+        ),
+        Command::put_link(
+            LinkSpec { objective: Objective { rpo_seconds: None, rto_seconds: Some(9) }, ..link() },
             None,
         ),
     ];

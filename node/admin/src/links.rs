@@ -5,6 +5,9 @@ pub mod drift;
 pub mod drills;
 pub mod exposure;
 pub mod groups;
+pub mod metrics;
+pub mod monitor;
+mod objective;
 pub mod operations;
 pub(crate) mod readiness;
 pub(crate) mod rights;
@@ -116,8 +119,9 @@ async fn change(
     let mut body: CreateLink = read_json(&request, payload).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
-    // A client that does not know of dead letters must not end their replication.
+    // A client that does not know of dead letters or objectives must not remove them.
     body.dead_letters = body.dead_letters.or_else(|| CreateLink::from(&link.spec).dead_letters);
+    body.objective = body.objective.or_else(|| CreateLink::from(&link.spec).objective);
     let spec = validate::link(&body, &view, clock::now()).map_err(Error::Invalid)?;
     if spec.name != link.spec.name || !link.spec.can_change_to(&spec) {
         return Err(Error::Refused(Refusal::LinkFixedAtCreation(link.spec.name.clone())));

@@ -159,6 +159,10 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
                 let site = site.clone();
                 move || keep_looking(site.clone())
             });
+            tasks.keep(table::LINK_MONITOR, {
+                let site = site.clone();
+                move || links::monitor::keep_checking(site.clone())
+            });
             let factory = move || {
                 App::new()
                     .configure(|config| routes(config, &site))

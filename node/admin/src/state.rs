@@ -38,6 +38,7 @@ use crate::http::answer::Error;
 use crate::http::auth::{Credentials, Gate};
 use crate::http::identity::Identity;
 use crate::http::quota;
+use crate::links::monitor::LinkMonitor;
 use crate::settings::ConsoleSettings;
 use crate::state::exposures::Exposures;
 use crate::state::history::History;
@@ -149,6 +150,8 @@ pub struct AdminContext {
     pub cluster: Arc<dyn Cluster>,
     /// Findings at the instances of links.
     pub links: Arc<LinkBoard>,
+    /// Readiness of links, for their metrics.
+    pub monitor: Arc<LinkMonitor>,
     pub instances: Arc<ClientPool>,
     pub buses: Arc<Buses>,
     /// Status of partitions.

@@ -195,6 +195,7 @@ impl Fixture {
             },
             cluster: cluster.clone(),
             links: Arc::default(),
+            monitor: Arc::default(),
             buses: Arc::new(Buses::new(view, Arc::clone(&instances), Arc::clone(&secrets))),
             instances,
             board: Arc::new(StatusBoard::default()),

@@ -33,6 +33,7 @@ pub mod message;
 pub mod network;
 pub mod node;
 pub mod node_figures;
+pub mod objective;
 pub mod operation;
 pub mod overview;
 pub mod partition;

@@ -13,6 +13,7 @@ use causeway_core::topic::{QueueId, StartPosition};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::about::AboutSettings;
+use crate::objective::ObjectiveSettings;
 use crate::operation::OperationView;
 use crate::status::ConditionView;
 pub(crate) use crate::stream::{FilterSettings, RunSettings, is_default};
@@ -59,6 +60,9 @@ pub struct CreateLink {
     /// Its description.
     #[serde(default, skip_serializing_if = "is_default")]
     pub about: AboutSettings,
+    /// Its RPO and RTO. Left out: none of a new link, and that of before of a changed one; `null` or `{}` for none.
+    #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
+    pub objective: Option<ObjectiveSettings>,
 }
 
 fn earliest() -> StartPosition {
@@ -185,6 +189,7 @@ impl From<&LinkSpec> for CreateLink {
             start: spec.start,
             policies: spec.policies.iter().map(PolicySettings::from).collect(),
             about: (&*spec.about).into(),
+            objective: ObjectiveSettings::of(spec.objective),
         }
     }
 }
@@ -208,6 +213,7 @@ impl CreateLink {
             policies,
             about: Arc::new(about.into()),
             dead_letters: dead_letters.map(Selection::from).unwrap_or_default(),
+            objective: self.objective.unwrap_or_default().into(),
         }
     }
 }
@@ -247,6 +253,9 @@ pub struct LinkView {
     /// Its description.
     #[serde(default, skip_serializing_if = "is_default")]
     pub about: AboutSettings,
+    /// Its RPO and RTO, if it has an objective.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objective: Option<ObjectiveSettings>,
     /// Desired state: `running` or `paused`.
     pub desired: DesiredState,
     /// Its state: the worst of its streams that should run.
@@ -343,6 +352,7 @@ impl LinkView {
             start: self.start,
             policies: self.policies,
             about: self.about,
+            objective: self.objective,
         }
     }
 
@@ -365,6 +375,7 @@ impl LinkView {
             start,
             policies,
             about,
+            objective: ObjectiveSettings::of(link.spec.objective),
             desired: link.desired,
             condition,
             primary: link.primary.clone(),

@@ -46,7 +46,8 @@ pub enum Verdict {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Check {
-    /// What: `copying`, `topics`, `copies`, `standby`, `settings`, `consumers`, `decision` or `rehearsal`.
+    /// What: `copying`, `topics`, `copies`, `standby`, `settings`, `consumers`, `delayed`, `decision`,
+    /// `rehearsal`, or `objective` if the link has one.
     pub subject: String,
     /// Its rating.
     pub verdict: Verdict,

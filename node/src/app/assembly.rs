@@ -145,6 +145,7 @@ impl Assembly {
         let instances = Arc::new(ClientPool::new(cluster.watch(), Arc::clone(&secrets), config.connection, region));
         let rates = Arc::new(RateHistory::new());
         let everywhere = Everywhere { board: Arc::new(board.overview()), rates: Arc::new(RateHistory::new()), nodes };
+        let links = Arc::new(LinkBoard::default());
         let scraper = Scraper {
             node: config.node.name.clone(),
             reporter: reporter.clone(),
@@ -152,11 +153,12 @@ impl Assembly {
             everywhere: Arc::clone(&everywhere.board),
             rates: Arc::clone(&rates),
             instances: Arc::clone(&instances),
+            links: Arc::clone(&links),
+            monitor: Arc::default(),
             exported: config.otlp.endpoint.as_ref().map(|_| Arc::default()),
         };
         let (exporter, tracer) = scraping::export(&config, &scraper)?;
         let relaying = relaying(&config.relay, &cluster, (&instances, &tracer), process, Arc::clone(&reporter.relay));
-        let links = Arc::new(LinkBoard::default());
         let buses = Arc::new(Buses::new(cluster.watch(), Arc::clone(&instances), Arc::clone(&secrets)));
         let context = context(&config, scraper, (&buses, &links), &everywhere, Arc::clone(&secrets));
         let http = causeway_admin::start(context, bound, &tasks)?;
@@ -433,6 +435,7 @@ fn context(
         },
         cluster: Arc::new(scraper.reporter.group.clone()),
         links: Arc::clone(links),
+        monitor: Arc::clone(&scraper.monitor),
         instances: Arc::clone(&scraper.instances),
         buses: Arc::clone(buses),
         board: Arc::clone(&everywhere.board),

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use causeway_admin::links::metrics;
+use causeway_admin::links::monitor::LinkMonitor;
 use causeway_core::name::Name;
 use causeway_otlp::{Exporter, Figures};
 use causeway_replication::clock;
 use causeway_replication::traces::Tracer;
 use causeway_runtime::connections::ClientPool;
+use causeway_runtime::links::board::LinkBoard;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeReport;
 use causeway_runtime::telemetry;
@@ -26,6 +29,8 @@ pub(super) struct Scraper {
     pub(super) everywhere: Arc<StatusBoard>,
     pub(super) rates: Arc<RateHistory>,
     pub(super) instances: Arc<ClientPool>,
+    pub(super) links: Arc<LinkBoard>,
+    pub(super) monitor: Arc<LinkMonitor>,
     /// Statistics of the export; none without a collector.
     pub(super) exported: Option<Arc<Figures>>,
 }
@@ -62,6 +67,8 @@ impl Scraper {
             now: clock::now(),
         };
         telemetry::collect(page, &sources, options);
+        let (everywhere, links, monitor, now) = (&*self.everywhere, &*self.links, &*self.monitor, sources.now);
+        metrics::collect(page, &metrics::Sources { view: &view, node: &figures, everywhere, links, monitor, now });
         if figures.leads {
             causeway_bus::status::collect(page, &view);
         }

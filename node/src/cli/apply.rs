@@ -294,6 +294,8 @@ fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
         let now = present.links.iter().find(|(_, link)| link.name == wanted.name);
         let letters = now.and_then(|(_, now)| now.dead_letters.as_ref());
         wanted.dead_letters = declared(wanted.dead_letters, letters, SelectionSettings::NOTHING);
+        let objective = now.and_then(|(_, now)| now.objective.as_ref());
+        wanted.objective = declared(wanted.objective, objective, Default::default());
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
     }
     for mut wanted in streams {

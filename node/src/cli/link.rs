@@ -5,7 +5,7 @@ use causeway_api::about::AboutSettings;
 use causeway_api::link::{
     CreateLink, GroupList, LinkPlan, LinkView, MappingSettings, PolicySettings, SelectionSettings,
 };
-use causeway_core::format::{counted, or_unknown, rate, seconds_or_unknown, time};
+use causeway_core::format::{counted, or_unknown, rate, seconds, seconds_or_unknown, time};
 use causeway_core::link::{Direction, Pattern};
 use serde_json::{Value, json};
 
@@ -112,6 +112,7 @@ fn create(session: &mut Session, arguments: CreateLinkArguments) -> Result<Exit,
         start: start.position,
         policies: Vec::new(),
         about: AboutSettings::default(),
+        objective: None,
     };
     put_into(selection, &mut body)?;
     let answer = session.api.post(&format!("/v1/links{}", query(change.dry_run)), Some(&body));
@@ -143,6 +144,8 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
         dead_letters,
         no_dead_letters,
         policies,
+        rpo_seconds,
+        rto_seconds,
         description,
     } = selection;
     link.delayed = delayed || (link.delayed && !no_delayed);
@@ -169,6 +172,12 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
     }
     if let Some(typed) = policies {
         link.policies = parse_policies(&rule_text(typed)?)?;
+    }
+    if let Some(chosen) = rpo_seconds {
+        link.objective.get_or_insert_default().rpo_seconds = chosen.0;
+    }
+    if let Some(chosen) = rto_seconds {
+        link.objective.get_or_insert_default().rto_seconds = chosen.0;
     }
     if let Some(description) = description {
         link.about.description = description;
@@ -389,6 +398,11 @@ fn details(link: &LinkView) -> Vec<(&'static str, String)> {
         let without =
             if groups.exclude.is_empty() { String::new() } else { format!(" without {}", joined(&groups.exclude)) };
         rows.push((title, format!("{kept}{without}")));
+    }
+    if let Some(objective) = link.objective {
+        let parts = [("RPO", objective.rpo_seconds), ("RTO", objective.rto_seconds)].into_iter();
+        let parts = parts.filter_map(|(what, limit)| Some(format!("{what} {}", seconds(f64::from(limit?)))));
+        rows.push(("objective", parts.collect::<Vec<_>>().join(", ")));
     }
     rows.push(("start", start_text(link.start)));
     rows.extend(link.policies.iter().map(|policy| ("policy", format!("for {}", joined(&policy.topics)))));

@@ -65,6 +65,17 @@ pub fn endpoint_or_none(text: &str) -> Result<Chosen<PlaceSettings>, String> {
     if text == "none" { Ok(Chosen(None)) } else { endpoint(text).map(Some).map(Chosen) }
 }
 
+/// Parses whole seconds, or `none`.
+///
+/// # Errors
+/// Message for the user.
+pub fn seconds_or_none(text: &str) -> Result<Chosen<u32>, String> {
+    if text == "none" {
+        return Ok(Chosen(None));
+    }
+    text.parse().map(Some).map(Chosen).map_err(|_| "write whole seconds, or none".to_owned())
+}
+
 /// Parses a word of an option. Words are the same as in the API, but with hyphens.
 ///
 /// # Errors

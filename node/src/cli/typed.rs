@@ -54,6 +54,9 @@ const OPTIONS: &[(&[&str], &str)] = &[
     (&["run.maximum_tasks"], "--maximum-tasks"),
     (&["about"], "--description, --label"),
     (&["about.labels"], "--label"),
+    // Links.
+    (&["objective.rpo_seconds"], "--rpo-seconds"),
+    (&["objective.rto_seconds"], "--rto-seconds"),
     // Users.
     (&["streams"], "--streams"),
     (&["topics"], "--topics"),

@@ -91,6 +91,7 @@ pub fn with_a_link() -> State {
         policies: Vec::new(),
         about: Arc::default(),
         dead_letters: Selection::default(),
+        objective: Default::default(),
     };
     replica.apply(Command::put_link(spec, None));
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "refunds".to_owned() };

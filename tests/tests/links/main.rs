@@ -5,6 +5,7 @@ mod delayed;
 mod drift;
 mod drills;
 mod groups;
+mod monitoring;
 mod pops;
 mod queues;
 mod source_of_4_9;

@@ -1,4 +1,4 @@
-//! Form of a link in version 5, without dead-letter topics.
+//! Form of a link in version 5, without dead-letter topics and objective.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use crate::about::About;
 use crate::ids::{LinkId, Timestamp};
 use crate::link::{Direction, GroupTopic, Link, LinkSpec, Selection, TopicMapping, TopicPolicy};
 use crate::name::Name;
+use crate::objective::Objective;
 use crate::operation::Operation;
 use crate::stream::DesiredState;
 use crate::topic::StartPosition;
@@ -50,7 +51,21 @@ impl From<LinkSpecV5> for LinkSpec {
         let LinkSpecV5 { name, source, target, direction, topics, delayed, groups, mapping, .. } = stored;
         let LinkSpecV5 { start, policies, about, .. } = stored;
         let dead_letters = Selection::default();
-        Self { name, source, target, direction, topics, delayed, groups, mapping, start, policies, about, dead_letters }
+        Self {
+            name,
+            source,
+            target,
+            direction,
+            topics,
+            delayed,
+            groups,
+            mapping,
+            start,
+            policies,
+            about,
+            dead_letters,
+            objective: Objective::default(),
+        }
     }
 }
 
@@ -71,8 +86,9 @@ impl LinkSpec {
             policies,
             about,
             dead_letters,
+            objective,
         } = self.clone();
-        (dead_letters == Selection::default()).then_some(LinkSpecV5 {
+        (dead_letters == Selection::default() && objective == Objective::default()).then_some(LinkSpecV5 {
             name,
             source,
             target,

@@ -12,10 +12,8 @@ const SHOWN_TOPICS = 30;
 
 async function existingLink(name) {
   const to = path`/v1/links/${name}`;
-  const {
-    answer: { about, dead_letters, delayed, direction, groups, mapping, policies, source, start, target, topics },
-    version,
-  } = await read({ to });
+  const { answer, version } = await read({ to });
+  const { about, dead_letters, delayed, direction, groups, mapping, policies, source, start, target, topics } = answer;
   // The node leaves out what is the default.
   const followed = { include: groups || direction !== "two_way" ? ["*"] : [], ...groups };
   return {
@@ -29,6 +27,7 @@ async function existingLink(name) {
       direction,
       groups: followed,
       mapping,
+      objective: answer.objective,
       policies,
       source,
       start,
@@ -91,9 +90,12 @@ export async function editLink(name) {
       },
       { path: "mapping.prefix", label: t("Prefix of topics at the target"), more: true, fixed },
       { path: "delayed", label: t("Also protect delayed messages that are not due yet"), kind: "check", more: true },
+      { path: "objective.rpo_seconds", label: t("RPO objective in seconds"), kind: "number", more: true },
+      { path: "objective.rto_seconds", label: t("RTO objective in seconds"), kind: "number", more: true },
       { path: "about.description", label: t("Description"), more: true },
     ],
-    request: saving("/v1/links", existing),
+    // The node keeps an objective that the request leaves out.
+    request: (value) => saving("/v1/links", existing)({ objective: {}, ...value }),
     plan: existing ? null : plan,
     done: (link) => void (location.hash = `/links/${link.name}`),
   });

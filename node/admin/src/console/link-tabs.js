@@ -39,6 +39,7 @@ const SUBJECTS = {
   delayed: t("Delayed messages"),
   decision: t("Nodes"),
   rehearsal: t("Drill"),
+  objective: t("Objective"),
 };
 
 // A part that is too costly to poll: it asks when it is opened, after a change, and on request.

@@ -80,6 +80,8 @@ function top(item, now) {
     item.differences > 0
       ? link(`/links/${name}?tab=drift`, format.count(item.differences))
       : format.count(item.differences);
+  const limit = (what, seconds) => seconds && `${what} ${format.duration(seconds)}`;
+  const objective = format.joined(limit("RPO", item.objective?.rpo_seconds), limit("RTO", item.objective?.rto_seconds));
   return [
     heading([name, " ", linkBadge(item)], format.joined(ends(item), item.about?.description), buttons),
     moveOf(item) && progress(item, now),
@@ -91,6 +93,7 @@ function top(item, now) {
         moveOf(item) ? t("moving to {}", operation.to) : canMove ? item.primary : t("both instances"),
       ],
       ["RPO", rpo(item), !isPaused(item) && t("lost if the primary failed now")],
+      objective && [t("Objective"), objective],
       [t("Lag"), format.messages(figures.lag_messages)],
       [t("Rate"), rate(item)],
       [t("Settings that differ"), drift],

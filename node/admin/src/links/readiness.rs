@@ -1,6 +1,6 @@
 //! `/v1/links/NAME/readiness`: whether the standby could take over now, the expected data loss, and the duration.
 //!
-//! Each check is a pure function of its input. Only the handler queries instances.
+//! Each check is a pure function of its input. Only [`assess`] queries instances.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ use crate::http::identity::Identity;
 use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::groups::groups;
-use crate::links::{figures, find, findings, surveys, undecidable_without};
+use crate::links::{figures, find, findings, monitor, objective, surveys, undecidable_without};
 use crate::state::AppState;
 
 /// Maximum age of the last rehearsal, in days.
@@ -52,19 +52,25 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
+    Ok(json(&assess(&site, &whole, &view, link).await.0))
+}
+
+/// Runs all checks. `view` is the part of `whole` that the user may see.
+pub(super) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
     let instances = &site.context.instances;
     let (standby, consumers, waiting) = tokio::join!(
-        look(instances, &view, link),
-        groups(&site.context, &view, link),
+        look(instances, view, link),
+        groups(&site.context, view, link),
         backlog::look(instances, (&link.primary, link.standby()))
     );
-    let (now, findings) = (clock::now(), findings(&site.context, &view, link));
-    let streams = surveys(&site.context, &view).remove(&link.spec.name).unwrap_or_default();
+    let (now, findings) = (clock::now(), findings(&site.context, view, link));
+    let streams = surveys(&site.context, view).remove(&link.spec.name).unwrap_or_default();
     let LinkFigures { rpo_seconds, lag_messages, .. } = figures(&site.context, link, &streams, now);
     let whole_standby = standby.as_ref().ok().filter(|standby| standby.away.is_empty());
     let rto_seconds = whole_standby.map(|standby| standby.opens_within.as_secs_f64());
     let suspect = if whole_standby.is_some() { &link.primary } else { link.standby() };
-    let checks = vec![
+    let compared = consumers.as_ref().ok().cloned();
+    let mut checks = vec![
         copying(link, &streams, suspect),
         topics(link, &findings),
         copies(&streams),
@@ -72,10 +78,11 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
         settings(link, site.context.links.drift(link.id)),
         of_consumers(link, consumers, suspect),
         of_delayed(link, waiting),
-        decision(&view, link),
+        decision(view, link),
         rehearsal(&whole.audit, link, now),
     ];
-    Ok(json(&Readiness {
+    checks.extend(objective::check(link, &streams, rto_seconds, now));
+    let readiness = Readiness {
         link: link.spec.name.clone(),
         at: now,
         primary: link.primary.clone(),
@@ -85,7 +92,8 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
         lag_messages,
         rto_seconds,
         checks,
-    }))
+    };
+    (readiness, compared)
 }
 
 fn check(subject: &str, (verdict, message, advice): (Verdict, String, Option<String>)) -> Check {

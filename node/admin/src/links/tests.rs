@@ -74,6 +74,29 @@ async fn dead_letters_are_selected_until_a_change_selects_others_or_none() {
 }
 
 #[actix_web::test]
+async fn an_objective_stays_until_a_change_names_another_or_none() {
+    let fixture = Fixture::with_a_link();
+    let (both, one) = (json!({ "rpo_seconds": 30, "rto_seconds": 10 }), json!({ "rto_seconds": 5 }));
+    for (objective, expected) in [
+        (Some(&both), &both),
+        (None, &both),
+        (Some(&one), &one),
+        (Some(&Value::Null), &Value::Null),
+        (Some(&both), &both),
+        (Some(&json!({})), &Value::Null),
+    ] {
+        let mut body = create_link();
+        if let Some(objective) = objective {
+            body["objective"] = objective.clone();
+        }
+        let version = fixture.cluster.view_now().links[&name("dr")].version.to_string();
+        let ask = Ask(Method::PUT, DR, Some(body), &[("If-Match", &version)]);
+        let (status, _, changed) = run(&fixture, vec![ask]).await.remove(0);
+        assert_eq!((status, &changed["objective"]), (StatusCode::OK, expected), "{objective:?}: {changed}");
+    }
+}
+
+#[actix_web::test]
 async fn streams_of_a_link_stop_and_go_on_with_it_and_belong_to_it() {
     let fixture = Fixture::with_a_link();
     let delete = Ask(Method::DELETE, "/v1/streams/dr.refunds", None, &[]);

@@ -2,10 +2,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use causeway_api::link::{CreateLink, PolicySettings};
+use causeway_api::objective::ObjectiveSettings;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, LinkSpec, MAXIMUM_LINK_ENTRIES, StreamOptions, TopicPolicy};
 use causeway_core::name::Name;
+use causeway_core::objective::MAXIMUM_OBJECTIVE_SECONDS;
 use causeway_core::state::State;
 use causeway_core::stream::RunOptions;
 use causeway_core::topic::StartPosition;
@@ -54,6 +56,7 @@ pub fn link(request: &CreateLink, view: &State, now: Timestamp) -> Result<LinkSp
     let policies = request.policies.iter().enumerate();
     let policies = policies.map(|(position, asked)| policy(&mut faults, view, position, asked)).collect();
     about(&mut faults, &request.about);
+    objective(&mut faults, request.objective.unwrap_or_default());
     let ends = source.zip(target).map(|(source, target)| [source, target]);
     let spec = name.zip(ends).map(|(name, ends)| request.clone().into_spec(name, ends, policies));
     faults.end(spec)
@@ -70,6 +73,15 @@ fn instance(faults: &mut Faults, view: &State, field: &str, name: &str) -> Optio
         faults.add(ErrorCode::InvalidRequest, field, no_queues(&name, "links"));
     }
     Some(name)
+}
+
+fn objective(faults: &mut Faults, ObjectiveSettings { rpo_seconds, rto_seconds }: ObjectiveSettings) {
+    for (field, seconds) in [("objective.rpo_seconds", rpo_seconds), ("objective.rto_seconds", rto_seconds)] {
+        if seconds.is_some_and(|seconds| !(1..=MAXIMUM_OBJECTIVE_SECONDS).contains(&seconds)) {
+            let message = format!("an objective is between 1 and {MAXIMUM_OBJECTIVE_SECONDS} seconds");
+            faults.add(ErrorCode::InvalidRequest, field, message);
+        }
+    }
 }
 
 fn at_most(faults: &mut Faults, field: &str, count: usize) {
@@ -166,6 +178,7 @@ mod tests {
             body["topics"] = json!({ "include": [] });
             body["mapping"] = json!({ "prefix": "a b", "renamed": { "x": "z", "y": "z" } });
             body["start"] = json!({ "offset": 7 });
+            body["objective"] = json!({ "rpo_seconds": 0, "rto_seconds": 604_801 });
             body["policies"] = json!([
                 { "topics": ["*"] },
                 { "topics": [], "filter": { "tag": "a|b" }, "run": { "maximum_tasks": 0 } },
@@ -182,6 +195,8 @@ mod tests {
             "policies[1].topics",
             "policies[1].filter.tag",
             "policies[1].run.maximum_tasks",
+            "objective.rpo_seconds",
+            "objective.rto_seconds",
         ];
         assert_eq!(fields, expected, "{found:?}");
     }

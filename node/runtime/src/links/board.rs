@@ -39,6 +39,7 @@ pub struct LinkBoard {
     findings: Mutex<BTreeMap<LinkId, Findings>>,
     groups: Mutex<BTreeMap<LinkId, GroupRemarks>>,
     drifts: Mutex<BTreeMap<LinkId, KnownDrift>>,
+    compared: Mutex<BTreeMap<LinkId, Timestamp>>,
     /// Differences of users. They are only checked on request, so they are not counted.
     access: Mutex<BTreeMap<LinkId, KnownDrift>>,
 }
@@ -71,6 +72,12 @@ impl LinkBoard {
         self.drifts.lock().unwrap_or_else(PoisonError::into_inner).get(&link).cloned()
     }
 
+    /// Time of the last check of settings that succeeded.
+    #[must_use]
+    pub fn compared_at(&self, link: LinkId) -> Option<Timestamp> {
+        self.compared.lock().unwrap_or_else(PoisonError::into_inner).get(&link).copied()
+    }
+
     /// Time since which a setting differs; `None` if it did not at the last check.
     #[must_use]
     pub fn differs_since(&self, link: LinkId, setting: &Setting) -> Option<Timestamp> {
@@ -90,6 +97,7 @@ impl LinkBoard {
         if scope == Scope::SettingsAndUsers {
             note(&self.access, link, access, now);
         }
+        self.compared.lock().unwrap_or_else(PoisonError::into_inner).insert(link, now);
         note(&self.drifts, link, settings, now)
     }
 
@@ -98,6 +106,7 @@ impl LinkBoard {
         let ids: BTreeSet<LinkId> = view.links.values().map(|link| link.id).collect();
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.groups.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
+        self.compared.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         for known in [&self.drifts, &self.access] {
             known.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         }

@@ -207,6 +207,7 @@ pub(crate) mod tests {
             policies: Vec::new(),
             about: Arc::default(),
             dead_letters: Selection::default(),
+            objective: Default::default(),
         }
     }
 

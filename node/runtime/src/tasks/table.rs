@@ -54,6 +54,10 @@ pub const GROUP_OFFSETS: Restarted = Restarted {
 pub const KEY_ROTATION: Restarted =
     Restarted { name: "key_rotation", effect: "secrets are not sealed again after a rotation of the sealing key" };
 
+/// Checks the readiness of links for their metrics.
+pub const LINK_MONITOR: Restarted =
+    Restarted { name: "link_monitor", effect: "the readiness of links is missing in the metrics" };
+
 /// Reports the loads of partitions to the leader.
 pub const LOAD_REPORTS: Restarted =
     Restarted { name: "load_reports", effect: "the leader spreads queues without knowing their load here" };

@@ -103,6 +103,42 @@ metrics! {
         "Times that the target was found to have lost acknowledged messages, which were then copied again.";
     ERRORS = Counter "causeway_errors_total", "errors", &["class", "code"],
         "Times that a stream or partition began to be blocked or faulted for a reason of this code.";
+    LINK_REPORTING = Gauge "causeway_link_reporting", "1", &["link"],
+        "1 at the node that reports the other metrics of the link, 0 at all others.";
+    LINK_INFORMATION = Gauge "causeway_link_info", "1", &["link", "primary", "standby"],
+        "Always 1; the labels tell which instance takes producers, and which would take over.";
+    LINK_STREAM_INFORMATION = Gauge "causeway_link_stream_info", "1", &["link", "stream"],
+        "Always 1, for each stream that counts in the RPO of the link.";
+    LINK_STREAMS = Gauge "causeway_link_streams", "streams", &["link", "state"],
+        "How many streams of the link are in this state; 0 where none is.";
+    LINK_RPO = Gauge "causeway_link_rpo_seconds", "seconds", &["link"],
+        "Upper bound of the age of what would be lost with the primary now, paused streams included.";
+    LINK_RPO_OBJECTIVE = Gauge "causeway_link_rpo_objective_seconds", "seconds", &["link"],
+        "The RPO that the link allows; left out where it has no such objective.";
+    LINK_LAG = Gauge "causeway_link_lag_messages", "messages", &["link"],
+        "Messages that the primary holds and the standby does not.";
+    LINK_RTO = Gauge "causeway_link_rto_seconds", "seconds", &["link"],
+        "Estimated time from a failover until the standby takes producers.";
+    LINK_RTO_OBJECTIVE = Gauge "causeway_link_rto_objective_seconds", "seconds", &["link"],
+        "The RTO that the link allows; left out where it has no such objective.";
+    LINK_READINESS = Gauge "causeway_link_readiness", "1", &["link", "verdict"],
+        "1 for the worst verdict of the readiness checks, 0 for the others.";
+    LINK_CHECK = Gauge "causeway_link_check", "1", &["link", "check", "verdict"],
+        "1 for the verdict of this readiness check, 0 for the others.";
+    LINK_CHECK_AGE = Gauge "causeway_link_check_age_seconds", "seconds", &["link"],
+        "Age of the reported readiness, RTO and figures of consumer groups.";
+    LINK_GROUPS = Gauge "causeway_link_groups", "groups", &["link"],
+        "Consumer groups whose offsets the link replicates.";
+    LINK_UNSYNCED_GROUPS = Gauge "causeway_link_unsynced_groups", "groups", &["link"],
+        "Groups among them that are not replicated now, or only in part.";
+    LINK_REPEATED = Gauge "causeway_link_repeated_messages", "messages", &["link"],
+        "Messages that all groups would consume again after a failover, because their offsets are behind.";
+    LINK_GROUP_REPEATED = Gauge "causeway_link_group_repeated_messages", "messages", &["link", "group"],
+        "The same for one group, of the 20 that are furthest behind.";
+    LINK_DRIFT = Gauge "causeway_link_drift_settings", "settings", &["link"],
+        "Settings of topics and consumer groups that differ at the standby.";
+    LINK_UNDECIDED = Gauge "causeway_link_undecided", "1", &["link"],
+        "1 while messages that a failover left behind wait for a decision, otherwise 0.";
     RAFT_TERM = Gauge "causeway_raft_term", "term", &[],
         "The current term of the Raft group.";
     RAFT_APPLIED_INDEX = Gauge "causeway_raft_applied_index", "entries", &[],

@@ -54,7 +54,7 @@ pub struct ScrapeOptions {
 }
 
 /// All states. States without a partition are reported as 0.
-const STATES: [(RunState, &str); 9] = [
+pub const STATES: [(RunState, &str); 9] = [
     (RunState::Ready, "ready"),
     (RunState::Starting, "starting"),
     (RunState::CatchingUp, "catching_up"),

@@ -5,7 +5,7 @@ use causeway_core::queue_part::QueuePart;
 use clap::{Args, Subcommand};
 
 use crate::cli::args::Change;
-use crate::cli::args::stream::WholeOptions;
+use crate::cli::args::stream::{Chosen, WholeOptions};
 use crate::cli::parse;
 use crate::cli::parse::StartArgument;
 
@@ -314,6 +314,12 @@ pub struct SelectionOptions {
     /// file. The first policy that names a topic decides
     #[arg(long, value_name = "JSON")]
     pub policies: Option<String>,
+    /// Objective for the age of the messages that a failover may lose; none removes it
+    #[arg(long, value_name = "SECONDS", value_parser = parse::seconds_or_none)]
+    pub rpo_seconds: Option<Chosen<u32>>,
+    /// Objective for the time from a failover until the standby takes producers; none removes it
+    #[arg(long, value_name = "SECONDS", value_parser = parse::seconds_or_none)]
+    pub rto_seconds: Option<Chosen<u32>>,
     /// Description of the link
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,

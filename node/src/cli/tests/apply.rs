@@ -140,6 +140,37 @@ links:
 }
 
 #[actix_rt::test]
+async fn an_objective_is_declared_exported_changed_and_removed() {
+    let fixture = Fixture::with_two_streams();
+    let place = Workspace::new(&fixture);
+    let without = "version: 1\nlinks:\n  - {name: dr, source: qingdao, target: hohhot}\n";
+    let with = without.replace("hohhot", "hohhot, objective: {rpo_seconds: 30}");
+    let (with, without) = (place.write("with.yaml", &with), place.write("without.yaml", without));
+    let present = || {
+        let objective = fixture.cluster.view_now().links[&name("dr")].spec.objective;
+        (objective.rpo_seconds, objective.rto_seconds)
+    };
+    for (file, rpo) in [(&with, Some(30)), (&without, None), (&with, Some(30))] {
+        let (exit, done) = place.run("apply --yes -f", file).await;
+        assert_eq!((exit, present()), (Exit::Done, (rpo, None)), "{done}");
+        assert_eq!(place.run("diff -f", file).await.1.trim(), "the cluster is as the file says");
+    }
+    for (command, expected, words) in [
+        ("export", (Some(30), None), "rpo_seconds: 30"),
+        ("link update dr --rto-seconds 10", (Some(30), Some(10)), "is changed"),
+        ("link update dr --exclude tests", (Some(30), Some(10)), "is changed"),
+        ("link show dr", (Some(30), Some(10)), "objective   RPO 30 s, RTO 10 s"),
+        ("link update dr --rpo-seconds 0", (Some(30), Some(10)), "--rpo-seconds"),
+        ("link update dr --rpo-seconds none", (None, Some(10)), "is changed"),
+        ("link update dr --rto-seconds none", (None, None), "is changed"),
+    ] {
+        let (_, done) = place.run(command, Path::new("")).await;
+        assert!(present() == expected && done.contains(words), "{command}: {:?}\n{done}", present());
+    }
+    place.server.stop().await;
+}
+
+#[actix_rt::test]
 async fn a_file_with_faults_changes_nothing_and_tells_all_of_them() {
     let fixture = Fixture::with_two_streams();
     let place = Workspace::new(&fixture);
