@@ -6,6 +6,7 @@ mod drift;
 mod drills;
 mod groups;
 mod lost_region;
+mod monitoring;
 mod pops;
 mod queues;
 mod source_of_4_9;
