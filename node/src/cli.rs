@@ -50,6 +50,7 @@ pub mod rule;
 pub mod rules_text;
 pub mod run;
 pub mod screen;
+pub mod site;
 pub mod status;
 pub mod stream;
 pub mod stream_options;
@@ -170,6 +171,7 @@ fn ask(command: Command, shared: &Shared, mut screen: Screen) -> Exit {
         Command::Instance(command) => instance::execute(&mut session, command),
         Command::Network(command) => network::execute(&mut session, command),
         Command::Link(command) => link::execute(&mut session, command),
+        Command::Site(command) => site::execute(&mut session, command),
         Command::Stream(command) => stream::execute(&mut session, command),
         Command::Partition(PartitionCommand::List { stream }) => partition::list(&mut session, &stream),
         Command::Bus(command) => bus::execute(&mut session, command),

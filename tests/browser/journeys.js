@@ -9,6 +9,7 @@ const JOURNEYS = {
   ...require("./streams.js"),
   ...require("./buses.js"),
   ...require("./links.js"),
+  ...require("./sites.js"),
   ...require("./people.js"),
 };
 

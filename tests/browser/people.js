@@ -175,7 +175,7 @@ async function scopedUser(admin, browser) {
   await ann.signIn("ann", token);
   await ann.sees("The stream is running");
   const sections = await ann.page.getByRole("navigation", { name: "Sections" }).getByRole("link").allInnerTexts();
-  assert.deepEqual(sections, ["Overview", "Streams", "Links", "Messages", "Instances", "Networks", "Nodes"]);
+  assert.deepEqual(sections, ["Overview", "Streams", "Links", "Sites", "Messages", "Instances", "Networks", "Nodes"]);
   for (const [view, loaded] of [
     ["", "table"],
     ["streams", "table"],

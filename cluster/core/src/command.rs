@@ -31,6 +31,7 @@
 //! | 6 | life of source queues: `NoteQueues`, `RetireQueues` |
 //! | 6 | consumer group offsets that links wrote: `NoteGroupOffsets` |
 //! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
+//! | 6 | sites: `Site` |
 
 mod build;
 mod parts;
@@ -57,6 +58,7 @@ use crate::network::NetworkSpec;
 use crate::node::{JoinToken, MemberRole, NodeSpec, ProcessId};
 use crate::operation::{OperationKind, OperationStep};
 use crate::partition::{PartitionId, RaisedFault};
+use crate::site::SiteCommand;
 use crate::stream::StreamSpec;
 use crate::topic::QueueId;
 use crate::user::UserSpec;
@@ -462,6 +464,8 @@ pub enum Command {
     },
     /// Event buses with their sources, rules and targets.
     Bus(BusCommand),
+    /// Sites and their operations.
+    Site(SiteCommand),
     /// Increments the number of marks. For upgrade tests only.
     #[cfg(feature = "next-commands")]
     Mark,

@@ -69,7 +69,7 @@ error_codes! {
     CannotSwitch = 125,
     NoSuchNetwork = 126,
     NetworkInUse = 127,
-    /// No such bus, source, rule, target, connection, API destination, secret or event.
+    /// No such site, bus, source, rule, target, connection, API destination, secret or event.
     NoSuchObject = 128,
     /// Another object needs it, or it is busy with a replay.
     ObjectInUse = 129,

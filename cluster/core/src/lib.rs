@@ -5,8 +5,9 @@
 //! the same log therefore have identical [`state::State`].
 //!
 //! Suggested reading order: [`ids`], [`instance`], [`network`], [`topic`], [`stream`], [`rules`], [`delivery`],
-//! [`link`], [`operation`], [`queue_part`], [`source_queue`], [`partition`], [`checkpoint`], [`group_offset`],
-//! [`node`], [`user`], [`provenance`], [`command`], [`outcome`], [`state`], [`compat`], [`error_code`].
+//! [`link`], [`operation`], [`site`], [`queue_part`], [`source_queue`], [`partition`], [`checkpoint`],
+//! [`group_offset`], [`node`], [`user`], [`provenance`], [`command`], [`outcome`], [`state`], [`compat`],
+//! [`error_code`].
 
 pub mod about;
 pub mod audit;
@@ -40,6 +41,7 @@ pub mod provenance;
 pub mod queue_part;
 pub mod rules;
 pub mod run_state;
+pub mod site;
 pub mod skip;
 pub mod source_queue;
 pub mod state;

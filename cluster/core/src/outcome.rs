@@ -1,9 +1,12 @@
 //! Results of applied commands. A rejected command is a regular result, not an error: it is the same on every replica.
 
+mod site;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::site::SiteRefusal;
 use crate::bus::BusRefusal;
 use crate::error_code::ErrorCode;
 use crate::fault::Fault;
@@ -212,6 +215,8 @@ pub enum Refusal {
     BrokerInUse { broker: String, stream: Name },
     #[error(transparent)]
     Bus(Box<BusRefusal>),
+    #[error(transparent)]
+    Site(#[from] SiteRefusal),
 }
 
 impl From<BusRefusal> for Refusal {
@@ -349,6 +354,7 @@ impl Refusal {
             Self::NoSuchJoinToken => ErrorCode::NoSuchJoinToken,
             Self::BuildTooOld { .. } => ErrorCode::NodeTooOld,
             Self::Bus(refusal) => refusal.code(),
+            Self::Site(refusal) => refusal.code(),
             Self::LastVoter => ErrorCode::LastVoter,
             Self::NodeAlive(_) => ErrorCode::NodeAlive,
             Self::NotFaulted(_) | Self::CannotSkip(_) | Self::ProgressBehindFault { .. } => ErrorCode::CannotResolve,

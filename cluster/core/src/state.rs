@@ -4,8 +4,8 @@
 //! rejected command is an [`Outcome`], never an error. Replicas that apply the same log have equal states.
 //!
 //! Each file has one family of commands: [`instance`], [`broker`], [`stream`], [`link`], [`operation`], [`network`],
-//! [`partition`], [`source_queue`], [`progress`], [`group_offset`], [`node`], [`user`], [`secrets`]. The stored form is
-//! in [`snapshot`].
+//! [`partition`], [`source_queue`], [`progress`], [`group_offset`], [`node`], [`user`], [`secrets`], [`site`].
+//! The stored form is in [`snapshot`].
 
 mod broker;
 mod catalog;
@@ -22,6 +22,7 @@ mod progress;
 mod reader;
 pub mod restore;
 mod secrets;
+mod site;
 mod snapshot;
 mod source_queue;
 mod stream;
@@ -43,6 +44,7 @@ use crate::network::Network;
 use crate::node::{JoinToken, Node};
 use crate::outcome::{Outcome, Refusal};
 use crate::partition::{Partition, PartitionId};
+use crate::site::Site;
 use crate::stream::{DesiredState, Stream};
 use crate::user::User;
 
@@ -71,6 +73,7 @@ pub struct State {
     /// Event buses and their objects. Shared between views until a user changes one.
     pub catalog: Arc<Catalog>,
     pub readers: BTreeMap<ReaderId, Arc<Reader>>,
+    pub sites: BTreeMap<Name, Site>,
     /// Number of applied test-only commands.
     #[cfg(feature = "next-commands")]
     pub marks: u64,
@@ -93,6 +96,7 @@ impl State {
             };
             self.audit.add(request.clone(), envelope.at, result);
         }
+        self.advance_sites(entry);
         outcome
     }
 
@@ -174,6 +178,7 @@ impl State {
             Command::NoteQueues { queues } => Ok(self.note_queues(queues, entry)),
             Command::RetireQueues { queues } => self.retire_queues(queues, entry),
             Command::NoteGroupOffsets { node, written } => self.note_group_offsets(*node, written),
+            Command::Site(command) => self.apply_to_sites(command, entry),
             Command::Bus(command) => self.apply_to_buses(command, entry),
             #[cfg(feature = "next-commands")]
             Command::Mark => {

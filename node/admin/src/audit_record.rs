@@ -1,6 +1,7 @@
 //! Creates audit records of changes: the user, the subject, and every value that was to be changed.
 
 pub(crate) mod bus;
+mod site;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -116,6 +117,7 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         AuditedChange::put(["link.create", "link.change"], &spec.name, before, of_link(spec))
     };
     match command {
+        Command::Site(command) => site::describe(view, command),
         Command::Bus(command) => bus::describe(view, command),
         Command::PutInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::RegisterInstance { spec, .. } => put_instance(&spec.clone().into()),

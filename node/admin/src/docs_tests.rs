@@ -53,6 +53,9 @@ fn check(name: &str, example: &str) -> Result<(), String> {
         "CreateLink" => same::<CreateLink>(example),
         "LinkPlan" => same::<LinkPlan>(example),
         "LinkView" => same::<LinkView>(example),
+        "PutSite" => same::<causeway_api::site::PutSite>(example),
+        "SiteView" => same::<causeway_api::site::SiteView>(example),
+        "SitePreview" => same::<causeway_api::site::SitePreview>(example),
         "GroupView" => same::<GroupView>(example),
         "Readiness" => same::<Readiness>(example),
         "Exposure" => same::<Exposure>(example),
@@ -97,7 +100,7 @@ fn every_example_is_its_type() {
         assert_eq!(check(name, example), Ok(()), "{name}");
         seen.insert(name);
     }
-    assert_eq!(seen.len(), 46, "{seen:?}");
+    assert_eq!(seen.len(), 49, "{seen:?}");
     assert!(!PAGE.contains("```json\n"), "a block without a type is not checked");
 }
 
@@ -149,6 +152,10 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
         include_str!("links/divergence.rs"),
         include_str!("links/readiness.rs"),
         include_str!("links/exposure.rs"),
+        include_str!("sites.rs"),
+        include_str!("sites/decisions.rs"),
+        include_str!("sites/operations.rs"),
+        include_str!("sites/readiness.rs"),
         include_str!("cluster/nodes.rs"),
         include_str!("streams.rs"),
         include_str!("streams/verification.rs"),

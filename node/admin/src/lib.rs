@@ -8,7 +8,7 @@
 //! 3. [`validate`], `audit_record`
 //! 4. [`state`]: shared state of the handlers, and the interface to the rest of the node
 //! 5. the resources: [`instances`], [`streams`], [`links`], `buses`, [`cluster`], [`users`], `messages`,
-//!    `overview`
+//!    `overview`, `sites`
 //! 6. [`eventbridge`]: a part of them through the API of Alibaba Cloud EventBridge
 //! 7. [`server`]: routes, page, address, and the check of every request
 //!
@@ -28,6 +28,7 @@ mod messages;
 mod overview;
 pub mod server;
 pub mod settings;
+mod sites;
 pub mod state;
 pub mod streams;
 pub mod users;

@@ -255,6 +255,7 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let link = find(&view, &path)?;
     check_version(&request, link.version)?;
     let name = link.spec.name.clone();
+    site.context.cluster.view().expect_no_site(&name, None).map_err(Refusal::from)?;
     let streams = counted(view.streams_of_link(&name).count(), "stream");
     if !dry_run {
         site.change(&who, Command::DeleteLink { name: name.clone(), keep_streams }).await?;

@@ -25,6 +25,9 @@ use causeway_api::preview::{Preview, PreviewAnswer};
 use causeway_api::readiness::Readiness;
 use causeway_api::rule::{RuleTest, RuleTestAnswer};
 use causeway_api::session::{SessionView, SignIn};
+use causeway_api::site::{
+    MoveSiteQuery, PutSite, RetrySiteQuery, SitePlan, SitePreview, SiteReadiness, SiteView, SkipSiteQuery,
+};
 use causeway_api::status::{HistoryPoint, StatusQuery, WatchQuery};
 use causeway_api::stream::RuleHistory;
 use causeway_api::user::{Assume, IdentityView, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
@@ -162,6 +165,7 @@ pub(crate) fn document() -> Value {
     let none = Parts::default;
     cluster(book);
     links(book);
+    sites(book);
     streams(book);
     buses(book);
     users(book);
@@ -296,6 +300,26 @@ fn links(book: &mut Book) {
     book.add("POST /v1/links/NAME/drill", parts, 200, answers);
     let (query, answers) = (book.query::<EndDrillQuery>(), answers!(book, ChangePlan));
     book.add("POST /v1/links/NAME/drill:end", query, 200, answers);
+}
+
+fn sites(book: &mut Book) {
+    book.create::<PutSite, SiteView, ChangePlan>("POST /v1/sites");
+    let (changed, begun) = (answers!(book, SiteView, ChangePlan), answers!(book, SiteView, SitePreview));
+    for (request, parts, answers) in [
+        ("GET /v1/sites", book.query::<ListQuery>(), answers!(book, List<SiteView>)),
+        ("GET /v1/sites/NAME", Parts::default(), answers!(book, SiteView)),
+        ("PUT /v1/sites/NAME", book.change::<PutSite>(), changed.clone()),
+        ("DELETE /v1/sites/NAME", book.query::<ChangeQuery>(), answers!(book, ChangePlan)),
+        ("GET /v1/sites/NAME/readiness", Parts::default(), answers!(book, SiteReadiness)),
+        ("POST /v1/sites/NAME:switchover", book.query::<MoveSiteQuery>(), begun.clone()),
+        ("POST /v1/sites/NAME:failover", book.query::<MoveSiteQuery>(), begun.clone()),
+        ("POST /v1/sites/NAME:apply", book.change::<SitePlan>(), begun),
+        ("POST /v1/sites/NAME:retry", book.query::<RetrySiteQuery>(), changed.clone()),
+        ("POST /v1/sites/NAME:skip", book.query::<SkipSiteQuery>(), changed.clone()),
+        ("POST /v1/sites/NAME:abort", book.query::<ChangeQuery>(), changed),
+    ] {
+        book.add(request, parts, 200, answers);
+    }
 }
 
 fn streams(book: &mut Book) {

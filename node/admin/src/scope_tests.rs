@@ -3,11 +3,12 @@
 //!
 //! Both tables have to be complete: a new request without a row fails the test.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::http::Method;
 use causeway_core::command::{Command, NewPartition};
 use causeway_core::link::FoundTopic;
+use causeway_core::site::{SiteCommand, SiteSpec};
 use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId};
@@ -70,6 +71,18 @@ const REQUESTS: &[(&str, &str)] = &[
     ("POST /v1/links/{name}:resume", "n--"),
     ("POST /v1/links/{name}:switchover", "n--"),
     ("POST /v1/links/{name}:verified", "n--"),
+    ("GET /v1/sites", "ooo"),
+    ("POST /v1/sites", "n--"),
+    ("DELETE /v1/sites/{name}", "n--"),
+    ("GET /v1/sites/{name}", "---"),
+    ("PUT /v1/sites/{name}", "n--"),
+    ("GET /v1/sites/{name}/readiness", "---"),
+    ("POST /v1/sites/{name}:abort", "n--"),
+    ("POST /v1/sites/{name}:apply", "n--"),
+    ("POST /v1/sites/{name}:failover", "n--"),
+    ("POST /v1/sites/{name}:retry", "n--"),
+    ("POST /v1/sites/{name}:skip", "n--"),
+    ("POST /v1/sites/{name}:switchover", "n--"),
     ("GET /v1/networks", "ooo"),
     ("POST /v1/networks", "nnn"),
     ("DELETE /v1/networks/{name}", "nnn"),
@@ -202,8 +215,10 @@ fn world(role: Role) -> Fixture {
         cluster.apply(Command::put_link(spec.unwrap(), None));
         let topic = format!("foreign-of-{link}");
         let found = FoundTopic { source: end("qingdao", &topic), target: end("hohhot", &topic), topic };
-        let link = cluster.view_now().links[&name(link)].id;
-        cluster.apply(Command::FollowTopic { link, found });
+        let id = cluster.view_now().links[&name(link)].id;
+        cluster.apply(Command::FollowTopic { link: id, found });
+        let spec = SiteSpec { name: name(link), stages: vec![vec![name(link)]], homes: BTreeMap::new() };
+        cluster.apply(Command::Site(SiteCommand::Put { spec, expected: None }));
     }
     let (streams, topics) = (vec![NamePattern::new("orders*").unwrap()], vec![TopicPattern::new("orders*").unwrap()]);
     cluster.apply(Command::put_user(UserSpec { name: name("limited"), role, streams, topics }, None));
@@ -220,6 +235,7 @@ fn new_link(link: &str, topics: &str) -> Value {
 fn outside(view: &State) -> Vec<String> {
     let streams = view.streams.values().map(|stream| format!("{stream:?}"));
     let all = streams.chain(view.links.values().map(|link| format!("{link:?}")));
+    let all = all.chain(view.sites.values().map(|site| format!("{site:?}")));
     let foreign = all.filter(|text| text.contains("foreign"));
     foreign.chain(view.partitions.iter().map(|partition| format!("{partition:?}"))).collect()
 }
@@ -229,7 +245,7 @@ fn outside(view: &State) -> Vec<String> {
 fn names(request: &str) -> &'static [&'static str] {
     match request.split('/').nth(2).unwrap_or_default() {
         "streams" => &["foreign", "orders-of-foreign"],
-        "links" => &["foreign-link", "orders-foreign-link"],
+        "links" | "sites" => &["foreign-link", "orders-foreign-link"],
         "instances" => &["qingdao"],
         _ => &["node-1"],
     }
@@ -244,6 +260,7 @@ fn spelled(request: &str, thing: &str) -> Request {
         "GET /v1/instances/{name}/message" => "?topic=foreign-in&broker=broker-a&queue=0&offset=0",
         "POST /v1/links/{name}:switchover" => "?to=hohhot&fence_users=shop",
         "POST /v1/links/{name}:failover" => "?to=hohhot&force=true",
+        "POST /v1/sites/{name}:switchover" | "POST /v1/sites/{name}:failover" => "?to=away&force=true",
         _ => "",
     };
     let path =
@@ -259,6 +276,7 @@ fn spelled(request: &str, thing: &str) -> Request {
         "POST /v1/streams" => Some(new_stream("orders-new")),
         "PUT /v1/streams/{name}" => Some(new_stream(thing)),
         "POST /v1/streams:preview" => Some(json!({ "source": { "instance": "qingdao", "topic": "foreign-in" } })),
+        "POST /v1/sites" => Some(json!({ "name": "orders-new", "stages": [["orders-foreign-link"]] })),
         "POST /v1/links" => Some(new_link("orders-new", "foreign-*")),
         "PUT /v1/links/{name}" => Some(new_link(thing, "foreign-*")),
         "POST /v1/links/{name}/drill" => Some(json!({ "groups": ["foreign-group"] })),
@@ -271,7 +289,7 @@ fn spelled(request: &str, thing: &str) -> Request {
 fn verdict(status: u16, code: &str) -> char {
     match (status, code) {
         (403, "CWY-0207" | "AccessDenied") => 'n',
-        (_, "CWY-0105" | "CWY-0121" | "EventStreamingNotExisted" | "ResourceNotExist") => '-',
+        (_, "CWY-0105" | "CWY-0121" | "CWY-0128" | "EventStreamingNotExisted" | "ResourceNotExist") => '-',
         (400 | 401 | 403, "CWY-0201" | "SignatureDoesNotMatch") => '?',
         _ => 'o',
     }

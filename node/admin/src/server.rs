@@ -237,6 +237,7 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         .configure(operations::routes)
         .configure(divergence::routes)
         .configure(readiness::routes)
+        .configure(crate::sites::routes)
         .configure(partitions::routes)
         .configure(failures::routes)
         .configure(retired_queues::routes)

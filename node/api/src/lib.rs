@@ -40,6 +40,7 @@ pub mod preview;
 pub mod readiness;
 pub mod rule;
 pub mod session;
+pub mod site;
 pub mod status;
 pub mod stream;
 pub mod typed;

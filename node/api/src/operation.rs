@@ -53,7 +53,7 @@ pub struct SwitchoverQuery {
     pub fence_users: String,
 }
 
-fn usual_route_seconds() -> u32 {
+pub(crate) fn usual_route_seconds() -> u32 {
     60
 }
 

@@ -9,7 +9,7 @@
 //!   [`offsets`] (writes offsets to the target), [`group_names`] (namespaces), [`drills`] (rehearse a failover).
 //! - Both: `rounds` (repeats the work of each link, independently of the others).
 //! - Failover: [`switchover_driver`], [`delayed`] (delayed messages), [`fence`] (blocks producers through access
-//!   control), [`standby`] (readiness), [`drift`] (settings that the standby lacks).
+//!   control), [`standby`] (readiness), [`drift`] (settings that the standby lacks), [`stage_timer`] (sites).
 
 pub mod board;
 pub mod delayed;
@@ -26,6 +26,7 @@ pub mod offsets;
 pub mod pops;
 mod rounds;
 mod shared_queues;
+pub mod stage_timer;
 pub mod standby;
 pub mod switchover_driver;
 pub mod topic_sync;

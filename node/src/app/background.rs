@@ -8,7 +8,7 @@ use causeway_cluster::transport::Tls;
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
 use causeway_runtime::links::board::LinkBoard;
-use causeway_runtime::links::{drift, offset_sync, switchover_driver, topic_sync};
+use causeway_runtime::links::{drift, offset_sync, stage_timer, switchover_driver, topic_sync};
 use causeway_runtime::secrets::SecretStore;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeBoard;
@@ -123,6 +123,7 @@ impl Background {
                 instances: on.instances,
             })
         });
+        self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.links));
         self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.links));
     }

@@ -34,6 +34,7 @@ enum Kind {
     Network,
     Instance,
     Link,
+    Site,
     Stream,
     User,
     AllowList,
@@ -47,6 +48,7 @@ impl Kind {
             Self::Network => "network",
             Self::Instance => "instance",
             Self::Link => "link",
+            Self::Site => "site",
             Self::Stream => "stream",
             Self::User => "user",
             Self::AllowList => "allow-list",
@@ -192,7 +194,7 @@ pub fn export(session: &mut Session) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Removes the objects in a file: links and streams first, then instances, then networks.
+/// Removes the objects in a file: sites, links and streams first, then instances, then networks.
 ///
 /// # Errors
 /// [`Failure`].
@@ -203,12 +205,13 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
         let present = PresentBuses::read(session)?;
         of_buses.retain(|(noun, name, _)| present.find(*noun, name).is_some());
     }
-    let Declaration { networks, instances, links, streams, users, .. } = declared;
+    let Declaration { networks, instances, links, sites, streams, users, .. } = declared;
     let present = Present::read(session, !users.is_empty())?;
     let mut there: BTreeSet<(&str, &str)> = BTreeSet::new();
     there.extend(present.networks.iter().map(|(_, network)| ("network", network.name.as_str())));
     there.extend(present.instances.iter().map(|(_, instance)| ("instance", instance.name.as_str())));
     there.extend(present.links.iter().map(|(_, link)| ("link", link.name.as_str())));
+    there.extend(present.sites.iter().map(|(_, site)| ("site", site.name.as_str())));
     there.extend(present.streams.iter().map(|(_, stream)| ("stream", stream.name.as_str())));
     there.extend(present.users.iter().map(|(_, user)| ("user", user.name.as_str())));
     let streams = streams.into_iter().map(|stream| (Kind::Stream, stream.name));
@@ -216,7 +219,8 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
     let networks = networks.into_iter().map(|network| (Kind::Network, network.name));
     let users = users.into_iter().map(|user| (Kind::User, user.name.to_string()));
     let links = links.into_iter().map(|link| (Kind::Link, link.name));
-    let all = links.chain(streams).chain(instances).chain(networks).chain(users);
+    let sites = sites.into_iter().map(|site| (Kind::Site, site.name));
+    let all = sites.chain(links).chain(streams).chain(instances).chain(networks).chain(users);
     let all = all.filter(|(kind, name)| there.contains(&(kind.word(), name.as_str())));
     let all: Vec<(Kind, String)> =
         of_buses.into_iter().rev().map(|(noun, name, _)| (Kind::OfBus(noun), name)).chain(all).collect();
@@ -232,11 +236,19 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
     let instances = present.instances.iter().filter_map(|(_, instance)| {
         Some(((Kind::Instance, &instance.name), (Kind::Network, instance.rocketmq.network.as_ref()?)))
     });
-    let mut uses = links.chain(streams).chain(instances);
+    let sites = present
+        .sites
+        .iter()
+        .flat_map(|(_, site)| site.stages.iter().flatten().map(|link| ((Kind::Site, &site.name), (Kind::Link, link))));
+    let mut uses = sites.chain(links).chain(streams).chain(instances);
     let needed = uses.find(|((user, name), (kind, used))| !goes(*user, name) && goes(*kind, used));
     if let Some(((user, name), (kind, used))) = needed {
         let message = format!("{} {name} is not in the file and uses {} {used}, which is", user.word(), kind.word());
-        let code = if kind == Kind::Network { ErrorCode::NetworkInUse } else { ErrorCode::InstanceInUse };
+        let code = match kind {
+            Kind::Network => ErrorCode::NetworkInUse,
+            Kind::Link => ErrorCode::ObjectInUse,
+            _ => ErrorCode::InstanceInUse,
+        };
         return Err(Failure::new(code, message).advise("nothing was deleted"));
     }
     let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT")]);
@@ -272,7 +284,7 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
 fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
     let declared_file = Declaration::read(&file.file)?;
     let of_buses = bus_steps(session, &declared_file)?;
-    let Declaration { networks, instances, links, streams, users, .. } = declared_file;
+    let Declaration { networks, instances, links, sites, streams, users, .. } = declared_file;
     let present = Present::read(session, !users.is_empty())?;
     let mut steps = Vec::new();
     for wanted in networks {
@@ -295,6 +307,13 @@ fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
         let letters = now.and_then(|(_, now)| now.dead_letters.as_ref());
         wanted.dead_letters = declared(wanted.dead_letters, letters, SelectionSettings::NOTHING);
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
+    }
+    for mut wanted in sites {
+        let now = present.sites.iter().find(|(_, site)| site.name == wanted.name);
+        // The cluster keeps only homes that are not the source of their link.
+        let sources = present.links.iter().map(|(_, link)| (&link.name, &link.source));
+        wanted.homes.retain(|link, home| sources.clone().all(|source| source != (link, &*home)));
+        steps.extend(Step::new(Kind::Site, &wanted.name, now, &wanted));
     }
     for mut wanted in streams {
         let now = present.streams.iter().find(|(_, stream)| stream.name == wanted.name);
@@ -355,13 +374,13 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
             Kind::Link => ["/source", "/target"].into_iter().any(end),
             Kind::Stream => ["/source/instance", "/target/instance"].into_iter().any(end),
             Kind::Instance => new.contains(&(Kind::Network, named("/rocketmq/network"))),
-            Kind::Network | Kind::User | Kind::AllowList | Kind::OfBus(_) => false,
+            Kind::Network | Kind::User | Kind::Site | Kind::AllowList | Kind::OfBus(_) => false,
         }
     };
     let mut found: Option<Failure> = None;
     for step in steps.iter().filter(|step| !waits(step)) {
         let Err(mut failure) = step.ask(session, true) else { continue };
-        if matches!(step.kind, Kind::OfBus(_)) {
+        if matches!(step.kind, Kind::Site | Kind::OfBus(_)) {
             // The node does not know yet what the file creates or allows before this object.
             let is_listed = steps.iter().any(|step| step.kind == Kind::AllowList);
             failure.faults.retain(|fault| {
@@ -382,6 +401,7 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
             || [
                 ErrorCode::Forbidden,
                 ErrorCode::NoSuchInstance,
+                ErrorCode::NoSuchLink,
                 ErrorCode::NoSuchNetwork,
                 ErrorCode::NoSuchObject,
                 ErrorCode::DestinationNotAllowed,

@@ -16,6 +16,7 @@ pub mod instance;
 pub mod link;
 pub mod network;
 pub mod rule;
+pub mod site;
 pub mod stream;
 pub mod target;
 pub mod user;
@@ -124,6 +125,9 @@ pub enum Command {
     /// Links: replicate the topics of one instance to another, its standby
     #[command(subcommand)]
     Link(link::LinkCommand),
+    /// Sites: links that are switched together, in stages
+    #[command(subcommand)]
+    Site(site::SiteCommand),
     /// Streams: one source topic to one target topic
     #[command(subcommand)]
     Stream(StreamCommand),

@@ -1,4 +1,4 @@
-//! Files that declare networks, instances, links, streams, users and event buses, in the form of API requests.
+//! Files that declare networks, instances, links, sites, streams, users and event buses, in the form of API requests.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -10,6 +10,7 @@ use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
 use causeway_api::bus_source::PutSource;
 use causeway_api::link::{CreateLink, LinkView};
 use causeway_api::network::{NetworkView, PutNetwork};
+use causeway_api::site::PutSite;
 use causeway_api::user::{PutUser, UserView};
 use causeway_api::{CreateInstance, CreateStream, InstanceView, SecretInput, StreamView};
 use causeway_core::error_code::ErrorCode;
@@ -19,7 +20,7 @@ use causeway_rocketmq::address::read_list;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::exit::Failure;
-use crate::cli::{Session, yaml_faults};
+use crate::cli::{Session, site, yaml_faults};
 
 /// Supported version of the file format.
 const VERSION: u32 = 1;
@@ -45,6 +46,9 @@ pub struct Declaration {
     /// In the form of `POST /v1/links`. Contains no streams, because a link creates its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<CreateLink>,
+    /// In the form of `POST /v1/sites`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sites: Vec<PutSite>,
     /// In the form of `POST /v1/streams`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub streams: Vec<CreateStream>,
@@ -141,6 +145,7 @@ impl Declaration {
         });
         let instances = self.instances.iter().map(|instance| ("instance", instance.name.as_str()));
         let links = self.links.iter().map(|link| ("link", link.name.as_str()));
+        let links = links.chain(self.sites.iter().map(|site| ("site", site.name.as_str())));
         let streams = self.streams.iter().map(|stream| ("stream", stream.name.as_str()));
         let users = self.users.iter().map(|user| ("user", user.name.as_str()));
         let objects = self.bus_objects();
@@ -179,12 +184,13 @@ impl Declaration {
             Err(failure) if failure.has(ErrorCode::Forbidden) => Present::read(session, false),
             read => read,
         };
-        let Present { networks, instances, links, streams, users, paused } = read?;
+        let Present { networks, instances, links, sites, streams, users, paused } = read?;
         let mut declared = Self {
             version: VERSION,
             networks: networks.into_iter().map(|(_, network)| network).collect(),
             instances: instances.into_iter().map(|(_, instance)| instance).collect(),
             links: links.into_iter().map(|(_, link)| link).collect(),
+            sites: sites.into_iter().map(|(_, site)| site).collect(),
             streams: streams.into_iter().map(|(_, stream)| stream).collect(),
             users: users.into_iter().map(|(_, user)| user).collect(),
             ..Self::default()
@@ -200,6 +206,7 @@ pub struct Present {
     pub networks: Vec<(u64, PutNetwork)>,
     pub instances: Vec<(u64, CreateInstance)>,
     pub links: Vec<(u64, CreateLink)>,
+    pub sites: Vec<(u64, PutSite)>,
     /// Streams that do not belong to a link.
     pub streams: Vec<(u64, CreateStream)>,
     pub users: Vec<(u64, PutUser)>,
@@ -229,6 +236,11 @@ impl Present {
             paused.extend((view.desired != DesiredState::Running).then(|| format!("link {}", view.name)));
             links.push((view.version, view.into_request()));
         }
+        let sites = match site::present(session) {
+            // A node of an earlier release has none.
+            Err(failure) if failure.has(ErrorCode::NoSuchPath) => Vec::new(),
+            sites => sites?,
+        };
         let mut streams = Vec::new();
         for item in api.list("/v1/streams")? {
             let view: StreamView = api.read(&item)?;
@@ -245,7 +257,7 @@ impl Present {
         });
         let instances = instances.collect::<Result<_, _>>()?;
         let networks = networks.collect::<Result<_, _>>()?;
-        Ok(Self { networks, instances, links, streams, users: users.collect::<Result<_, _>>()?, paused })
+        Ok(Self { networks, instances, links, sites, streams, users: users.collect::<Result<_, _>>()?, paused })
     }
 }
 

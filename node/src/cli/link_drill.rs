@@ -54,7 +54,7 @@ fn start(session: &mut Session, name: &str, groups: Vec<String>, dry_run: bool) 
 }
 
 /// Shows a drill. Returns it if the output was text.
-fn show(session: &mut Session, answer: &Value) -> Result<Option<Drill>, Failure> {
+pub(super) fn show(session: &mut Session, answer: &Value) -> Result<Option<Drill>, Failure> {
     if session.format == Format::Json {
         session.screen.json(answer);
         return Ok(None);

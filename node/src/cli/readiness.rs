@@ -51,7 +51,7 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-fn shown(verdict: Verdict) -> (&'static str, Tone) {
+pub(super) fn shown(verdict: Verdict) -> (&'static str, Tone) {
     match verdict {
         Verdict::Ready => ("ok", Tone::Good),
         Verdict::AtRisk => ("warning", Tone::Busy),

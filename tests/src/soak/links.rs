@@ -2,8 +2,8 @@
 //!
 //! Reading order: [`journal`] (output of the Java programs), [`copies`] and [`progress`] (check it, without any data of
 //! Causeway), [`fixture`] (two clusters, a link and its clients), [`condition`] (variants), then the scenarios:
-//! [`failover`], [`switchover`], [`both_ways`], [`delay`] and [`clean`]; [`page`] is the report and [`command`] the
-//! command line.
+//! [`failover`], [`switchover`], [`both_ways`], [`delay`], [`clean`] and [`site`]; [`page`] is the report and
+//! [`command`] the command line.
 
 pub mod both_ways;
 pub mod clean;
@@ -16,4 +16,5 @@ pub mod fixture;
 pub mod journal;
 pub mod page;
 pub mod progress;
+pub mod site;
 pub mod switchover;

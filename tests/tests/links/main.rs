@@ -7,6 +7,7 @@ mod drills;
 mod groups;
 mod pops;
 mod queues;
+mod sites;
 mod source_of_4_9;
 mod switchover;
 mod topics;

@@ -72,6 +72,7 @@ impl Command {
             | Self::NoteQueues { .. }
             | Self::RetireQueues { .. }
             | Self::NoteGroupOffsets { .. }
+            | Self::Site(_)
             | Self::Bus(_) => 6,
             Self::Audited { command, .. } => command.since().max(AUDITED_SINCE),
             #[cfg(feature = "next-commands")]

@@ -124,6 +124,7 @@ impl State {
 
     pub(super) fn delete_link(&mut self, name: &Name, keep_streams: bool) -> Result<Outcome, Refusal> {
         expect_idle(self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?)?;
+        self.expect_no_site(name, None)?;
         self.links.remove(name);
         let members: Vec<Name> = self.streams_of_link(name).map(|stream| stream.spec.name.clone()).collect();
         for stream in members {

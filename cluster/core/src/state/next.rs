@@ -14,6 +14,7 @@ use crate::name::Name;
 use crate::network::Network;
 use crate::node::{JoinToken, Node};
 use crate::partition::{Partition, PartitionId};
+use crate::site::Site;
 use crate::stream::Stream;
 use crate::user::User;
 
@@ -35,6 +36,7 @@ type Released = (
     BTreeMap<Name, Network>,
     Arc<Catalog>,
     BTreeMap<ReaderId, Arc<Reader>>,
+    BTreeMap<Name, Site>,
 );
 
 pub(super) fn encode(state: &State) -> Result<Vec<u8>, codec::Error> {
@@ -55,6 +57,7 @@ pub(super) fn encode(state: &State) -> Result<Vec<u8>, codec::Error> {
         networks,
         catalog,
         readers,
+        sites,
         ..
     } = state;
     codec::encode(&(
@@ -74,6 +77,7 @@ pub(super) fn encode(state: &State) -> Result<Vec<u8>, codec::Error> {
         networks,
         catalog,
         readers,
+        sites,
     ))
 }
 
@@ -95,6 +99,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<State, codec::Error> {
         networks,
         catalog,
         readers,
+        sites,
     ) = codec::decode::<Released>(bytes)?;
     Ok(State {
         cluster,
@@ -113,6 +118,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<State, codec::Error> {
         networks,
         catalog,
         readers,
+        sites,
         marks: 0,
     })
 }

@@ -95,6 +95,7 @@ impl From<StateV4> for State {
             networks: BTreeMap::new(),
             catalog: Arc::default(),
             readers: BTreeMap::new(),
+            sites: BTreeMap::new(),
             #[cfg(feature = "next-commands")]
             marks: 0,
         }
@@ -106,6 +107,9 @@ impl TryFrom<State> for StateV5 {
     type Error = codec::Error;
 
     fn try_from(state: State) -> Result<Self, codec::Error> {
+        if !state.sites.is_empty() {
+            return Err(codec::Error::Newer);
+        }
         Ok(Self {
             cluster: state.cluster,
             nodes: state.nodes,
@@ -153,6 +157,7 @@ impl From<StateV5> for State {
             networks: stored.networks,
             catalog: Arc::default(),
             readers: BTreeMap::new(),
+            sites: BTreeMap::new(),
             #[cfg(feature = "next-commands")]
             marks: 0,
         }

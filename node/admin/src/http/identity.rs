@@ -209,7 +209,7 @@ impl Identity {
         seen.map(|(name, _)| name).collect()
     }
 
-    /// The committed state without the streams and links outside the user's scope.
+    /// The committed state without the streams, links and sites outside the user's scope.
     #[must_use]
     pub fn view(&self, whole: Arc<State>) -> Arc<State> {
         if self.sees_everything() {
@@ -219,6 +219,11 @@ impl Identity {
         seen.streams.retain(|_, stream| self.includes_stream(&whole, stream));
         let links = self.links(&whole);
         seen.links.retain(|name, _| links.contains(name));
+        seen.sites.retain(|name, site| self.includes(name) && site.spec.links().all(|(_, link)| links.contains(link)));
+        // The summary of the last operation may name links that have left the site.
+        for operation in seen.sites.values_mut().filter_map(|site| site.operation.as_mut()) {
+            operation.moves.retain(|one| links.contains(&one.link));
+        }
         let ids: BTreeSet<_> = seen.streams.values().map(|stream| stream.id).collect();
         seen.partitions.retain(|partition, _| ids.contains(&partition.stream));
         Arc::new(seen)

@@ -8,6 +8,8 @@
 //! | metrics | viewer | yes |
 //! | create, change, pause, resume and delete links and streams; resolve faults | operator | no |
 //! | show topics and messages (searches, previews, failures); test an instance | operator | no |
+//! | show sites | viewer | no |
+//! | create, change, switch and delete sites | operator | no |
 //! | put events | operator | no |
 //! | show buses and their objects | viewer | yes |
 //! | change them; show and replay events | operator | yes |
@@ -89,6 +91,8 @@ fn needed(method: &Method, path: &str) -> Needed {
             true,
             _,
         ) => of_streams(Role::Viewer),
+        ("sites", true, _) => of_streams(Role::Viewer),
+        ("sites", false, _) => of_streams(Role::Operator),
         ("cluster", true, ["moves"]) => of_streams(Role::Viewer),
         ("streams" | "links", false, _) => of_streams(Role::Operator),
         ("instances", false, [one]) if one.ends_with(":test") => of_streams(Role::Operator),

@@ -73,6 +73,10 @@ const MATRIX: &[(&str, &str, &str)] = &[
     ("POST", "/v1/links/dr:resume", "nyyn--"),
     ("POST", "/v1/links/dr:verified", "nyyn--"),
     ("DELETE", "/v1/links/dr", "nyyn--"),
+    ("GET", "/v1/sites", "yyyyyy"),
+    ("POST", "/v1/sites", "nyynyy"),
+    ("GET", "/v1/sites/missing/readiness", "------"),
+    ("POST", "/v1/sites/missing:abort", "n--n--"),
     ("POST", "/v1/rules:test", "yyyyyy"),
     ("GET", "/v1/instances", "yyyyyy"),
     ("GET", "/v1/instances/qingdao", "yyyyyy"),
@@ -131,7 +135,7 @@ fn fixture() -> Fixture {
 fn verdict(status: StatusCode, body: &Value) -> char {
     match (status, body["error"]["code"].as_str()) {
         (StatusCode::FORBIDDEN, Some("CWY-0207")) => 'n',
-        (StatusCode::NOT_FOUND, Some("CWY-0105" | "CWY-0121")) => '-',
+        (StatusCode::NOT_FOUND, Some("CWY-0105" | "CWY-0121" | "CWY-0128")) => '-',
         (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => '?',
         _ => 'y',
     }

@@ -19,6 +19,7 @@ use causeway_core::name::Name;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
 use causeway_core::outcome::Refusal;
 use causeway_core::run_state::RunState;
+use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
@@ -111,7 +112,7 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
 
 /// Names the topics of an instance for which a switchover would wait, because they are not copied now, and those of
 /// which it would leave messages behind.
-fn delays(streams: &[StreamSurvey<'_>], from: &Name) -> Vec<String> {
+pub(crate) fn delays(streams: &[StreamSurvey<'_>], from: &Name) -> Vec<String> {
     let delay = |stream: &StreamSurvey<'_>| {
         let topic = &stream.committed.spec.source.topic;
         let why = stream.condition.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
@@ -165,12 +166,7 @@ async fn failover(site: Data<AppState>, who: Identity, request: HttpRequest, pat
     expect_answer(&site.context, &to).await?;
     let answers = expect_answer(&site.context, from).await.is_ok();
     let streams = surveys(&site.context, &view).remove(&link.spec.name).unwrap_or_default();
-    let LinkFigures { rpo_seconds, lag_messages, .. } = figures(&site.context, link, &streams, clock::now());
-    // The metrics do not include paused streams, which may have a larger lag.
-    let is_known = view.selected_streams_from(link, from).all(|stream| stream.desired == DesiredState::Running);
-    let lost_seconds = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
-    let lost_seconds = lost_seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    let lost_seconds = lost_seconds.map(|lost| lost.as_secs());
+    let (lost_seconds, lag_messages) = loss(&site.context, &view, link, &streams);
     if dry_run {
         let lost = match (lost_seconds, lag_messages) {
             (Some(0), _) => "nothing would be lost".to_owned(),
@@ -200,6 +196,22 @@ async fn failover(site: Data<AppState>, who: Identity, request: HttpRequest, pat
     begin(&site, &who, link, (OperationKind::Failover, &to), (0, lost_seconds), BTreeSet::new()).await
 }
 
+/// Loss of a failover now: the age of the oldest message in seconds, and the number of known ones.
+pub(crate) fn loss(
+    context: &AdminContext,
+    view: &State,
+    link: &Link,
+    streams: &[StreamSurvey<'_>],
+) -> (Option<u64>, Option<u64>) {
+    let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, streams, clock::now());
+    // The metrics do not include paused streams, which may have a larger lag.
+    let is_known =
+        view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
+    let lost_seconds = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
+    let lost_seconds = lost_seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    (lost_seconds.map(|lost| lost.as_secs()), lag_messages)
+}
+
 async fn begin(
     site: &AppState,
     who: &Identity,
@@ -217,7 +229,7 @@ async fn begin(
 
 /// Fails if no broker of an instance responds. The name servers are no proof, because they list brokers for a while
 /// after their end.
-async fn expect_answer(context: &AdminContext, name: &Name) -> Result<(), Error> {
+pub(crate) async fn expect_answer(context: &AdminContext, name: &Name) -> Result<(), Error> {
     let unreachable = |why| Err(RequestError { code: ErrorCode::Unreachable, why });
     let asked = async {
         let (client, masters) = client_and_masters(&context.instances, name).await?;

@@ -1,6 +1,6 @@
 //! `/v1/links/NAME/readiness`: whether the standby could take over now, the expected data loss, and the duration.
 //!
-//! Each check is a pure function of its input. Only the handler queries instances.
+//! Each check is a pure function of its input. Only [`assess`] queries instances.
 
 use std::collections::BTreeSet;
 
@@ -52,14 +52,19 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
+    Ok(json(&assess(&site, &whole, &view, link).await))
+}
+
+/// Runs all checks. `view` is the part of `whole` that the user may see.
+pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> Readiness {
     let instances = &site.context.instances;
     let (standby, consumers, waiting) = tokio::join!(
-        look(instances, &view, link),
-        groups(&site.context, &view, link),
+        look(instances, view, link),
+        groups(&site.context, view, link),
         backlog::look(instances, (&link.primary, link.standby()))
     );
-    let (now, findings) = (clock::now(), findings(&site.context, &view, link));
-    let streams = surveys(&site.context, &view).remove(&link.spec.name).unwrap_or_default();
+    let (now, findings) = (clock::now(), findings(&site.context, view, link));
+    let streams = surveys(&site.context, view).remove(&link.spec.name).unwrap_or_default();
     let LinkFigures { rpo_seconds, lag_messages, .. } = figures(&site.context, link, &streams, now);
     let whole_standby = standby.as_ref().ok().filter(|standby| standby.away.is_empty());
     let rto_seconds = whole_standby.map(|standby| standby.opens_within.as_secs_f64());
@@ -72,10 +77,10 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
         settings(link, site.context.links.drift(link.id)),
         of_consumers(link, consumers, suspect),
         of_delayed(link, waiting),
-        decision(&view, link),
+        decision(view, link),
         rehearsal(&whole.audit, link, now),
     ];
-    Ok(json(&Readiness {
+    Readiness {
         link: link.spec.name.clone(),
         at: now,
         primary: link.primary.clone(),
@@ -85,7 +90,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
         lag_messages,
         rto_seconds,
         checks,
-    }))
+    }
 }
 
 fn check(subject: &str, (verdict, message, advice): (Verdict, String, Option<String>)) -> Check {

@@ -16,7 +16,7 @@ use causeway_core::operation::{MAXIMUM_WAIT_TEXT, Operation, OperationStep};
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
-use causeway_core::stream::{DesiredState, Stream};
+use causeway_core::stream::Stream;
 use causeway_core::topic::{DEAD_LETTER_PREFIX, QueueId};
 use causeway_replication::lease::Lease;
 use causeway_replication::rocketmq::queue_of;
@@ -374,20 +374,7 @@ fn parts<'a>(view: &'a State, link: &'a Link, from: &'a Name) -> Result<Parts<'a
 /// Reason why a switchover away from an instance cannot finish until an operator acts.
 #[must_use]
 pub fn unready(view: &State, link: &Link, from: &Name) -> Option<String> {
-    if link.undecided {
-        let (name, standby) = (&link.spec.name, link.standby());
-        return Some(format!("what only {standby} has waits for your decision: causeway link divergence {name}"));
-    }
-    let both =
-        view.selected_streams_from(link, from).chain(view.selected_streams_from(link, link.other_instance(from)));
-    if let Some(stream) = both.into_iter().find(|stream| stream.desired != DesiredState::Running) {
-        let name = &stream.spec.name;
-        return Some(format!("stream {name} is paused: causeway stream resume {name}"));
-    }
-    let needs_decision = |partition: &Partition| partition.fault.is_some() && !partition.queue.phase.is_over();
-    let is_faulted = |stream: &&Stream| view.partitions_of(stream.id).any(|(_, partition)| needs_decision(partition));
-    let name = &view.selected_streams_from(link, from).find(is_faulted)?.spec.name;
-    Some(format!("stream {name} is stopped by a fault: causeway stream show {name}"))
+    view.switchover_obstacle(link, from).map(|obstacle| obstacle.to_string())
 }
 
 #[cfg(test)]

@@ -86,6 +86,10 @@ pub const SOURCE_OFFSETS: Restarted = Restarted {
 pub const STATUS_WATCH: Restarted =
     Restarted { name: "status_watch", effect: "events of streams are not recorded, and `--watch` stands still" };
 
+/// Limits the time for which the failover of a site waits for a stage.
+pub const STAGE_TIMER: Restarted =
+    Restarted { name: "stage_timer", effect: "a link that cannot be opened may hold up the failover of its site" };
+
 /// Drives switchovers and failovers.
 pub const SWITCHOVER_DRIVER: Restarted =
     Restarted { name: "switchover_driver", effect: "switchovers and failovers that this node drives stand still" };

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use super::condition::Condition;
 use super::fixture::{Progress, Size};
 use super::page::{HEAD, Part};
-use super::{both_ways, clean, delay, failover, switchover};
+use super::{both_ways, clean, delay, failover, site, switchover};
 use crate::bench::page::{command, put};
 use crate::brokers::Version;
 
@@ -24,6 +24,9 @@ pub(in crate::soak) struct Options {
     /// Topics
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
     topics: u32,
+    /// Links of site
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    links: u32,
     /// Queues of each topic on each master
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     queues: u32,
@@ -76,6 +79,8 @@ enum Scenario {
     Delay,
     /// Messages flow undisturbed, and continuous verification finds nothing
     Clean,
+    /// A site of many links moves by one command, returns, and fails over
+    Site,
 }
 
 /// Runs a scenario between two releases.
@@ -101,6 +106,10 @@ impl Scenario {
             Self::Clean => {
                 let steady = Duration::from_secs(options.clean);
                 other(clean::run, Size { rate: (size.rate / 40).max(1), steady, ..size })
+            }
+            Self::Site => {
+                let size = Size { groups: 0, ..moderate };
+                (site::run(versions, (size, options.links), progress), size)
             }
             // Each group commits in every queue.
             Self::Delay => other(delay::run, Size { topics: (size.topics / 8).max(1), ..moderate }),

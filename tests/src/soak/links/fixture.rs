@@ -128,9 +128,29 @@ impl LinkFixture {
     /// The same under a condition.
     pub fn under(
         condition: Condition,
-        (source, target): (Version, Version),
+        versions: (Version, Version),
         size: Size,
         options: &[&str],
+        progress: Progress<'_>,
+    ) -> Self {
+        let fixture = Self::unlinked(condition, versions, size, progress);
+        let began = Instant::now();
+        let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
+        fixture.run(&[&create, options, condition.options()].concat());
+        let ways = if options.contains(&"--two-way") { 2 } else { 1 };
+        fixture.wait_link("every stream to run", |link| {
+            link["figures"]["stream_states"]["running"] == size.topics * ways
+                && link["figures"]["partitions"] == size.all_queues() * ways
+        });
+        progress(&format!("the link copies all of them after {:.1} s", began.elapsed().as_secs_f64()));
+        fixture
+    }
+
+    /// Starts everything and creates the topics.
+    pub fn unlinked(
+        condition: Condition,
+        (source, target): (Version, Version),
+        size: Size,
         progress: Progress<'_>,
     ) -> Self {
         let folder = tempfile::Builder::new().prefix("causeway-link-soak-").tempdir().unwrap();
@@ -148,17 +168,7 @@ impl LinkFixture {
         let node = Node::start(&folder.path().join("node"), &NodeSettings::default());
         node.register("source", &source.access());
         node.register("target", &target.access());
-        let fixture = Self { node, source, target, size, condition, folder };
-        let began = Instant::now();
-        let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
-        fixture.run(&[&create, options, condition.options()].concat());
-        let ways = if options.contains(&"--two-way") { 2 } else { 1 };
-        fixture.wait_link("every stream to run", |link| {
-            link["figures"]["stream_states"]["running"] == size.topics * ways
-                && link["figures"]["partitions"] == size.all_queues() * ways
-        });
-        progress(&format!("the link copies all of them after {:.1} s", began.elapsed().as_secs_f64()));
-        fixture
+        Self { node, source, target, size, condition, folder }
     }
 
     /// Output of a command, which has to succeed.

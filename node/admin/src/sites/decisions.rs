@@ -1,0 +1,110 @@
+//! `/v1/sites/NAME:retry`, `:skip`, `:abort`: decisions about an operation that is in progress.
+
+use std::collections::BTreeSet;
+
+use actix_web::web::{Data, Path};
+use actix_web::{HttpRequest, web};
+use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::site::{RetrySiteQuery, SkipSiteQuery};
+use causeway_core::error_code::ErrorCode;
+use causeway_core::name::Name;
+use causeway_core::outcome::{Refusal, SiteRefusal};
+use causeway_core::site::{LinkMove, MoveState, Site, SiteCommand, SiteOperation};
+use causeway_core::state::State;
+
+use super::operations::refuse_for;
+use super::preview::Findings;
+use super::{ONE, commit, find_to_operate, named_links};
+use crate::http::answer::{Answer, Error, json};
+use crate::http::body::read_query;
+use crate::http::identity::Identity;
+use crate::http::routing;
+use crate::state::AppState;
+
+pub(super) fn routes(config: &mut web::ServiceConfig) {
+    config
+        .service(routing::resource(&format!("{ONE}:retry")).route(web::post().to(retry)))
+        .service(routing::resource(&format!("{ONE}:skip")).route(web::post().to(skip)))
+        .service(routing::resource(&format!("{ONE}:abort")).route(web::post().to(abort)));
+}
+
+/// The named links, or all blocked ones.
+fn chosen(site: &Site, operation: &SiteOperation, list: &str) -> Result<BTreeSet<Name>, Error> {
+    let mut links = named_links(site, "links", list)?;
+    if links.is_empty() {
+        links.extend(operation.pending().filter(|one| one.state == MoveState::Blocked).map(|one| one.link.clone()));
+    }
+    if links.is_empty() {
+        let message = format!("no link of site {} is blocked", site.spec.name);
+        return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
+    }
+    Ok(links)
+}
+
+/// Retries the links that can move now. Fails if none can.
+async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let RetrySiteQuery { links, force, dry_run } = read_query(&request)?;
+    let view = who.view(app.context.cluster.view());
+    let site = find_to_operate(&who, (&view, &path), &request)?;
+    let (name, version) = (&site.spec.name, site.version);
+    let operation = view.site_operation((name, version))?;
+    let mut moves = Vec::new();
+    for link in chosen(site, operation, &links)? {
+        let one = operation.pending().find(|one| one.link == link && one.state == MoveState::Blocked);
+        let found = view.links.get(&link).zip(one.map(|one| &one.to));
+        moves.push(found.ok_or_else(|| Refusal::from(SiteRefusal::NotBlocked { site: name.clone(), link }))?);
+    }
+    let findings = Findings::of(&app, &view, operation.request.kind, &moves).await?;
+    refuse_for(findings.alive().filter(|_| !force).collect())?;
+    let ready = || findings.links.values().filter(|link| link.state != MoveState::Blocked);
+    if ready().next().is_none() {
+        refuse_for(findings.blocked().collect())?;
+    }
+    if dry_run {
+        let effects = ready().map(|ready| format!("link {} would be retried", ready.link)).chain(findings.blocked());
+        return Ok(json(&ChangePlan { dry_run, effects: effects.collect() }));
+    }
+    let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds)).collect();
+    commit(&app, &who, name, SiteCommand::Retry { site: name.clone(), version, links }).await
+}
+
+async fn skip(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let SkipSiteQuery { links, dry_run } = read_query(&request)?;
+    let view = who.view(app.context.cluster.view());
+    let site = find_to_operate(&who, (&view, &path), &request)?;
+    let (name, version) = (&site.spec.name, site.version);
+    let operation = view.site_operation((name, version))?;
+    let links = chosen(site, operation, &links)?;
+    if !dry_run {
+        return commit(&app, &who, name, SiteCommand::Skip { site: name.clone(), version, links }).await;
+    }
+    let mut effects = Vec::new();
+    for link in links {
+        let one = operation.pending().find(|one| one.link == link);
+        let one = one.ok_or_else(|| Refusal::from(SiteRefusal::NotPending { site: name.clone(), link }))?;
+        effects.push(left_out(&view, one));
+    }
+    Ok(json(&ChangePlan { dry_run, effects }))
+}
+
+async fn abort(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let ChangeQuery { dry_run } = read_query(&request)?;
+    let view = who.view(app.context.cluster.view());
+    let site = find_to_operate(&who, (&view, &path), &request)?;
+    let (name, version) = (&site.spec.name, site.version);
+    if !dry_run {
+        return commit(&app, &who, name, SiteCommand::Abort { site: name.clone(), version }).await;
+    }
+    let effects = view.site_operation((name, version))?.pending().map(|one| left_out(&view, one));
+    let effects = effects.chain(["links that have moved stay where they are".to_owned()]).collect();
+    Ok(json(&ChangePlan { dry_run, effects }))
+}
+
+/// Effect of leaving a link out.
+fn left_out(view: &State, LinkMove { link: name, to, state, .. }: &LinkMove) -> String {
+    match view.links.get(name).filter(|_| *state == MoveState::Moving) {
+        None => format!("link {name} would not move"),
+        Some(link) if link.abortable().is_ok() => format!("link {name} would open {} to producers again", link.primary),
+        Some(_) => format!("link {name} is already opening {to}, and would complete that"),
+    }
+}
