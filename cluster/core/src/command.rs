@@ -32,6 +32,7 @@
 //! | 6 | consumer group offsets that links wrote: `NoteGroupOffsets` |
 //! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
 //! | 6 | failover to topics that were opened by hand: `CopyBack` |
+//! | 6 | sites: `Site` |
 
 mod build;
 mod parts;
@@ -58,6 +59,7 @@ use crate::network::NetworkSpec;
 use crate::node::{JoinToken, MemberRole, NodeSpec, ProcessId};
 use crate::operation::{OperationKind, OperationStep};
 use crate::partition::{PartitionId, RaisedFault};
+use crate::site::SiteCommand;
 use crate::stream::StreamSpec;
 use crate::topic::QueueId;
 use crate::user::UserSpec;
@@ -469,6 +471,8 @@ pub enum Command {
         /// Name of the link.
         link: Name,
     },
+    /// Sites and their operations.
+    Site(SiteCommand),
     /// Increments the number of marks. For upgrade tests only.
     #[cfg(feature = "next-commands")]
     Mark,

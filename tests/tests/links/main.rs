@@ -9,6 +9,7 @@ mod lost_region;
 mod monitoring;
 mod pops;
 mod queues;
+mod sites;
 mod source_of_4_9;
 mod switchover;
 mod topics;

@@ -73,6 +73,7 @@ impl Command {
             | Self::RetireQueues { .. }
             | Self::NoteGroupOffsets { .. }
             | Self::CopyBack { .. }
+            | Self::Site(_)
             | Self::Bus(_) => 6,
             Self::Audited { command, .. } => command.since().max(AUDITED_SINCE),
             #[cfg(feature = "next-commands")]

@@ -186,13 +186,13 @@ impl State {
         Ok(self.keep_link(link, since))
     }
 
-    pub(super) fn copy_back(&mut self, name: &Name, entry: Entry) -> Result<Outcome, Refusal> {
-        let link = self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
-        if link.copies_both_ways() {
-            return Ok(Outcome::Done);
+    /// The link's configuration is unchanged, so its version stays, and a saved plan remains valid.
+    pub(super) fn copy_back(&mut self, name: &Name) -> Result<Outcome, Refusal> {
+        let link = self.links.get_mut(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
+        if !link.copies_both_ways() {
+            link.both_ways_since = Some(link.created_at);
         }
-        let now = later(link.changed_at, entry.at);
-        Ok(self.keep_link(Link { both_ways_since: Some(link.created_at), ..link.clone() }, now))
+        Ok(Outcome::Done)
     }
 
     /// Like skipping a fault: copying continues after the ranges, without comparing the record before that position.

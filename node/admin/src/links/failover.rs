@@ -11,11 +11,13 @@ use causeway_api::operation::FailoverQuery;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
+use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_runtime::links::standby;
+use causeway_runtime::status::survey::StreamSurvey;
 
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::read_query;
@@ -67,46 +69,64 @@ pub(super) fn by_hand(link: &Link) -> String {
     format!("if {primary} is lost, you can open the topics of {standby} by hand: see the guide \"A region is lost\"")
 }
 
+/// Loss of a failover now: the age of the oldest message in seconds, and the number of known ones.
+pub(crate) fn loss(
+    context: &AdminContext,
+    view: &State,
+    link: &Link,
+    streams: &[StreamSurvey<'_>],
+) -> (Option<u64>, Option<u64>) {
+    let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, streams, clock::now());
+    // The metrics do not include paused streams, which may have a larger lag.
+    let is_known =
+        view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
+    let lost = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
+    (lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs()), lag_messages)
+}
+
+/// Returns true if the standby may have messages of its own that the link does not copy back yet.
+pub(crate) async fn was_open(context: &AdminContext, view: &State, link: &Link) -> bool {
+    // If that is not known, reading too much is better than leaving messages behind.
+    !link.copies_both_ways()
+        && standby::look(&context.instances, view, link).await.map_or(true, |found| !found.open.is_empty())
+}
+
+/// Command that has to precede the failover to an open standby. None while an upgrade is not finished, which must not
+/// prevent the failover.
+pub(crate) fn copy_back(view: &State, link: &Name) -> Option<Command> {
+    Some(Command::CopyBack { link: link.clone() }).filter(|command| command.since() <= view.cluster_version)
+}
+
+/// Reason to leave an instance only with `force`: it answers, except for these brokers.
+pub(crate) fn objection(from: &Name, silent: &BTreeSet<String>) -> String {
+    if silent.is_empty() {
+        return format!("{from} answers: a switchover loses nothing; --force fails over all the same");
+    }
+    let silent = joined(silent);
+    format!("{from} answers except for {silent}, for which a switchover would wait; --force fails over now")
+}
+
 impl Findings {
     /// Fails if no broker of the standby responds.
     pub(super) async fn of(context: &AdminContext, view: &State, link: &Link) -> Result<Self, Error> {
-        let was_open = async {
-            // If that is not known, reading too much is better than leaving messages behind.
-            !link.copies_both_ways()
-                && standby::look(&context.instances, view, link).await.map_or(true, |found| !found.open.is_empty())
-        };
         let (at_standby, at_primary, was_open) = tokio::join!(
             silent_brokers(context, (view, link), link.standby()),
             silent_brokers(context, (view, link), &link.primary),
-            was_open
+            was_open(context, view, link)
         );
         let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
-        let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, &streams, clock::now());
-        // The metrics do not include paused streams, which may have a larger lag.
-        let is_known =
-            view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
-        let lost = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
-        let lost_seconds =
-            lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs());
+        let (lost_seconds, lag_messages) = loss(context, view, link, &streams);
         let (silent_at_primary, silent_at_standby) = (at_primary.ok(), at_standby?);
         Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, was_open })
     }
 
     /// Reason to fail over only with `force`.
     pub(super) fn objection(&self, link: &Link) -> Option<String> {
-        let (from, silent) = (&link.primary, self.silent_at_primary.as_ref()?);
-        Some(if silent.is_empty() {
-            format!("{from} answers: a switchover loses nothing; --force fails over all the same")
-        } else {
-            let silent = joined(silent);
-            format!("{from} answers except for {silent}, for which a switchover would wait; --force fails over now")
-        })
+        Some(objection(&link.primary, self.silent_at_primary.as_ref()?))
     }
 
-    /// Command that has to precede the failover. None while an upgrade is not finished, which must not prevent it.
     pub(super) fn copy_back(&self, view: &State, link: &Link) -> Option<Command> {
-        let command = Command::CopyBack { link: link.spec.name.clone() };
-        (self.was_open && command.since() <= view.cluster_version).then_some(command)
+        copy_back(view, &link.spec.name).filter(|_| self.was_open)
     }
 
     pub(super) fn effects(&self, view: &State, link: &Link) -> Vec<String> {

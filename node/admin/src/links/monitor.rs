@@ -37,7 +37,7 @@ const LONGEST_REST: Duration = Duration::from_secs(120);
 const MAXIMUM_AGE: Duration = Duration::from_secs(360);
 
 /// Readiness of a link, and the consumer groups that were compared for it.
-pub(super) type Assessment = (Readiness, Option<GroupList>);
+pub(crate) type Assessment = (Readiness, Option<GroupList>);
 
 /// Result of checking one link.
 #[derive(Debug)]

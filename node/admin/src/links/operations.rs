@@ -113,7 +113,7 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
 
 /// Names the topics of an instance for which a switchover would wait, because they are not copied now, and those of
 /// which it would leave messages behind.
-fn delays(streams: &[StreamSurvey<'_>], from: &Name) -> Vec<String> {
+pub(crate) fn delays(streams: &[StreamSurvey<'_>], from: &Name) -> Vec<String> {
     let delay = |stream: &StreamSurvey<'_>| {
         let topic = &stream.committed.spec.source.topic;
         let why = stream.condition.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
@@ -151,7 +151,7 @@ fn users_of(list: &str) -> Result<BTreeSet<String>, Error> {
     Err(Error::field(ErrorCode::InvalidRequest, "fence_users", message))
 }
 
-pub(super) fn joined<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+pub(crate) fn joined<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(String::as_str).collect::<Vec<_>>().join(", ")
 }
 
@@ -170,13 +170,27 @@ pub(super) async fn begin(
     answer(site, who, name.as_str(), StatusCode::OK)
 }
 
-/// Brokers with topics of the link that do not respond. Fails if none does. The name servers are no proof, because they
-/// list brokers for a while after their end.
+/// Brokers with topics of the link that do not respond. Fails if none does.
 pub(super) async fn silent_brokers(
     context: &AdminContext,
     (view, link): (&State, &Link),
     name: &Name,
 ) -> Result<BTreeSet<String>, Error> {
+    Ok(brokers_without(&answering_brokers(context, name).await?, (view, link), name))
+}
+
+/// Brokers with topics of the link at an instance, except these.
+pub(crate) fn brokers_without(
+    others: &BTreeSet<String>,
+    (view, link): (&State, &Link),
+    name: &Name,
+) -> BTreeSet<String> {
+    brokers_at(view, link, name).into_iter().filter(|broker| !others.contains(*broker)).map(str::to_owned).collect()
+}
+
+/// Brokers of an instance that respond. Fails if none does. The name servers are no proof, because they list brokers
+/// for a while after their end.
+pub(crate) async fn answering_brokers(context: &AdminContext, name: &Name) -> Result<BTreeSet<String>, Error> {
     let unreachable = |why| RequestError { code: ErrorCode::Unreachable, why };
     let late = |_| unreachable(format!("{name} does not answer within {} s", REQUEST_TIMEOUT.as_secs()));
     let deadline = Instant::now() + REQUEST_TIMEOUT;
@@ -184,11 +198,11 @@ pub(super) async fn silent_brokers(
         timeout_at(deadline, client_and_masters(&context.instances, name)).await.map_err(late)??;
     let answers = join_all(masters.iter().map(|master| timeout_at(deadline, client.broker_runtime(master)))).await;
     let answered = masters.iter().zip(answers).filter(|(_, answer)| matches!(answer, Ok(Ok(_))));
-    let answered: BTreeSet<&str> = answered.map(|(master, _)| &**master).collect();
+    let answered: BTreeSet<String> = answered.map(|(master, _)| master.to_string()).collect();
     if answered.is_empty() {
         return Err(unreachable(format!("no broker of {name} answers")).into());
     }
-    Ok(brokers_at(view, link, name).difference(&answered).map(|broker| (*broker).to_owned()).collect())
+    Ok(answered)
 }
 
 async fn abort(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -56,7 +56,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 }
 
 /// Runs all checks. `view` is the part of `whole` that the user may see.
-pub(super) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
+pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
     let instances = &site.context.instances;
     let (standby, consumers, waiting) = tokio::join!(
         look(instances, view, link),

@@ -128,9 +128,29 @@ impl LinkFixture {
     /// The same under a condition.
     pub fn under(
         condition: Condition,
-        (source, target): (Version, Version),
+        versions: (Version, Version),
         size: Size,
         options: &[&str],
+        progress: Progress<'_>,
+    ) -> Self {
+        let fixture = Self::unlinked(condition, versions, size, progress);
+        let began = Instant::now();
+        let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
+        fixture.run(&[&create, options, condition.options()].concat());
+        let ways = if options.contains(&"--two-way") { 2 } else { 1 };
+        fixture.wait_link("every stream to run", |link| {
+            link["figures"]["stream_states"]["running"] == size.topics * ways
+                && link["figures"]["partitions"] == size.all_queues() * ways
+        });
+        progress(&format!("the link copies all of them after {:.1} s", began.elapsed().as_secs_f64()));
+        fixture
+    }
+
+    /// Starts everything and creates the topics.
+    pub fn unlinked(
+        condition: Condition,
+        (source, target): (Version, Version),
+        size: Size,
         progress: Progress<'_>,
     ) -> Self {
         progress(&format!("starting Apache RocketMQ {source} and {target}"));
@@ -144,17 +164,7 @@ impl LinkFixture {
                 target.admin().create_topic(&name(topic), condition.target_queues(size.queues));
             }
         }
-        let fixture = Self { condition, ..Self::without_link(source, target, size) };
-        let began = Instant::now();
-        let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
-        fixture.run(&[&create, options, condition.options()].concat());
-        let ways = if options.contains(&"--two-way") { 2 } else { 1 };
-        fixture.wait_link("every stream to run", |link| {
-            link["figures"]["stream_states"]["running"] == size.topics * ways
-                && link["figures"]["partitions"] == size.all_queues() * ways
-        });
-        progress(&format!("the link copies all of them after {:.1} s", began.elapsed().as_secs_f64()));
-        fixture
+        Self { condition, ..Self::without_link(source, target, size) }
     }
 
     /// Starts a node that knows two running clusters.
