@@ -23,7 +23,8 @@ mod first_start;
 pub(crate) mod lease_renewer;
 mod leaving;
 mod loads;
-pub(crate) mod peer_status;
+pub(crate) mod name_server;
+mod peer_status;
 mod readers;
 mod report;
 mod sampler;
@@ -63,6 +64,9 @@ pub enum Error {
     Secrets(#[from] secrets::Error),
     #[error(transparent)]
     Http(#[from] causeway_admin::Error),
+    /// Choose another port, or stop the program that uses this one.
+    #[error("the name server cannot listen on {address}: {source}")]
+    NameServer { address: SocketAddr, source: std::io::Error },
     /// The state machine rejected a command that every start proposes.
     #[error("the cluster refused to {action}: {refusal}")]
     Refused { action: &'static str, refusal: Refusal },
@@ -173,6 +177,7 @@ impl Error {
             Self::Cluster(error) => error.code(),
             Self::Secrets(error) => error.code(),
             Self::Http(error) => error.code(),
+            Self::NameServer { .. } => ErrorCode::AddressUnusable,
             Self::NoData { .. } | Self::NoCluster { .. } => ErrorCode::DataDirectory,
             Self::InUse { .. } | Self::Unfinished { .. } | Self::OnlyVoter { .. } => ErrorCode::DataDirectory,
             Self::Backup { .. } => ErrorCode::FileUnusable,

@@ -13,6 +13,7 @@ pub mod fault;
 pub mod file;
 pub mod instance;
 pub mod keys;
+mod name_server;
 mod otlp;
 mod plain_text;
 mod relay;
@@ -30,6 +31,7 @@ use causeway_cluster::transport::TlsFiles;
 use causeway_core::ids::{InstanceIdentity, NodeId};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
+use causeway_name_server::NameServerSettings;
 use causeway_replication::HistorySettings;
 use causeway_replication::settings::ReplicateSettings;
 use causeway_runtime::connections::settings::ConnectionSettings;
@@ -67,6 +69,8 @@ pub struct NodeConfig {
     pub schedule: ScheduleSection,
     /// Export to an OpenTelemetry collector.
     pub otlp: OtlpSection,
+    /// None unless the node is a name server for applications.
+    pub name_server: Option<NameServerSettings>,
     pub log: LogSection,
     /// Instances to register at start if none of the same name exists.
     pub instances: Vec<InstanceConfig>,

@@ -47,7 +47,7 @@ use crate::app::lease_renewer::LeaseRenewer;
 use crate::app::readers::Readers;
 use crate::app::report::Reporter;
 use crate::app::scraping::Scraper;
-use crate::app::{Error, Views, first_start, leaving, peer_status, scraping};
+use crate::app::{Error, Views, first_start, leaving, name_server, peer_status, scraping};
 use crate::config::{NodeConfig, RelaySection};
 
 /// Maximum number of threads that run partitions.
@@ -111,6 +111,7 @@ impl Assembly {
         // Everything that can fail comes before the first token is committed. The token is created only once, and after
         // a failure nobody would see it.
         let bound = causeway_admin::bind(&config.http)?;
+        let name_server = name_server::bind(&config)?;
         let secrets = Arc::new(config.node.limited(SecretStore::open(&config.node.data_directory)?));
         let tasks = Tasks::default();
         let (cluster, process) = (begun.group.clone(), begun.process);
@@ -185,6 +186,7 @@ impl Assembly {
             reporter,
         };
         background.start();
+        name_server::start(&background, name_server);
         let introduced = {
             let (cluster, config) = (cluster.clone(), Arc::clone(&config));
             async move { if alone { Ok(()) } else { first_start::introduce(&cluster, &config, None).await } }

@@ -127,7 +127,7 @@ impl Background {
         self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.links));
     }
 
-    fn keep<F: Future<Output = ()> + 'static>(&self, task: Restarted, make: impl Fn(Self) -> F + 'static) {
+    pub(super) fn keep<F: Future<Output = ()> + 'static>(&self, task: Restarted, make: impl Fn(Self) -> F + 'static) {
         let on = self.clone();
         self.tasks.keep(task, move || make(on.clone()));
     }

@@ -56,7 +56,7 @@ fn oidc(values: &mut Values<'_>) -> Option<OidcSettings> {
 }
 
 /// Reports keys that are missing although others depend on them.
-fn require(values: &mut Values<'_>, paths: &[&str]) {
+pub(super) fn require(values: &mut Values<'_>, paths: &[&str]) {
     for path in paths {
         if values.optional_text(path).is_none() {
             values.missing(path, &Origin::Nowhere);

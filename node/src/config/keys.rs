@@ -7,6 +7,7 @@
 mod cold_reads;
 mod console;
 mod instance;
+mod name_server;
 mod node;
 mod otlp;
 mod relay;
@@ -82,6 +83,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("http", "The HTTP interface: API, console and metrics."),
     ("console", "The console in the browser."),
     ("oidc", "Single sign-on to the console by OpenID Connect. It needs issuer, client_id and user_claim."),
+    ("name_server", "A name server for applications, which then follow switchovers and failovers by themselves."),
     ("connection", "Connections to name servers and brokers of every instance."),
     ("replication", "How messages are copied. These hold for every stream of this node."),
     ("cold_reads", "How a long backlog is copied beside live messages."),
@@ -158,7 +160,7 @@ impl Key {
 /// All keys outside `[[instances]]`.
 pub fn all() -> impl Iterator<Item = &'static Key> {
     let copying = node::KEYS.iter().chain(replication::KEYS).chain(cold_reads::KEYS).chain(relay::KEYS);
-    copying.chain(otlp::KEYS).chain(console::KEYS)
+    copying.chain(otlp::KEYS).chain(console::KEYS).chain(name_server::KEYS)
 }
 
 /// All keys of an `[[instances]]` entry.

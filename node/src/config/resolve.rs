@@ -22,8 +22,8 @@ use crate::config::file::{Draft, Setting, Settings};
 use crate::config::keys;
 use crate::config::keys::{Form, Key, Preset, Value};
 use crate::config::{
-    ClusterSection, ClusterTls, NodeConfig, NodeSection, ScheduleSection, VerificationSection, console, instance, otlp,
-    relay, replication,
+    ClusterSection, ClusterTls, NodeConfig, NodeSection, ScheduleSection, VerificationSection, console, instance,
+    name_server, otlp, relay, replication,
 };
 use crate::logs::{LogFormat, LogSection};
 
@@ -69,6 +69,7 @@ pub fn resolve(draft: &Draft, faults: &mut Vec<Fault>) -> Option<NodeConfig> {
             shutdown_grace: values.milliseconds("schedule.shutdown_grace_ms"),
         },
         otlp,
+        name_server: name_server::resolve(&mut values),
         log: LogSection {
             level: values.text("log.level"),
             format: if values.text("log.format") == "json" { LogFormat::Json } else { LogFormat::Text },
@@ -264,7 +265,7 @@ impl<'a> Values<'a> {
         None
     }
 
-    fn address(&mut self, path: &str) -> SocketAddr {
+    pub(super) fn address(&mut self, path: &str) -> SocketAddr {
         let text = self.text(path);
         match SocketAddr::from_str(&plain(&text)) {
             Ok(address) => address,

@@ -16,7 +16,7 @@ use super::promotion::{Arrivals, PromotionPlan, PromotionReport};
 use super::rotation::RotationPlan;
 use super::slave_reads::{ColdReport, SlaveReadsPlan, TakeoverReport};
 use super::{
-    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, links, masters, promotion, rotation,
+    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, links, masters, promotion, rotation,
     slave_reads, sql92,
 };
 use crate::brokers::Version;
@@ -43,6 +43,8 @@ enum Command {
     One(Soak),
     /// Links with 200 topics and 50 consumer groups: failover, switchover, both ways, delay
     Links(links::command::Options),
+    /// Java, Go and Python applications follow switchovers and a failover; needs Go and Python, and prints its report
+    Follow(follow::command::Options),
     /// Compares two dumps of topics that a failed test left behind; exit code 2 when they cannot be read
     Compare(compare::Options),
 }
@@ -166,6 +168,7 @@ pub fn main() -> ExitCode {
     let soaks = match command {
         Command::Compare(options) => return compare::run(&options),
         Command::Links(options) => return links::command::run(&options, report.as_deref(), &progress),
+        Command::Follow(options) => return follow::command::run(&options, &progress),
         Command::All(seed) => all(seed),
         Command::One(soak) => vec![soak],
     };

@@ -1,8 +1,8 @@
 //! Long tests for a release: `causeway-soak NAME`.
 //!
-//! [`fidelity`], [`crash`], [`failover`], [`chaos`], [`promotion`], [`slave_reads`], [`rotation`], [`events`] and
-//! [`sql92`] have a short form in `tests/tests`, for every change. [`crowd`], [`api_fuzz`], [`links`] and [`masters`]
-//! have none. [`command`] reads the arguments and writes the reports.
+//! [`fidelity`], [`crash`], [`failover`], [`chaos`], [`promotion`], [`slave_reads`], [`rotation`], [`events`],
+//! [`follow`] and [`sql92`] have a short form in `tests/tests`, for every change. [`crowd`], [`api_fuzz`], [`links`]
+//! and [`masters`] have none. [`command`] reads the arguments and writes the reports.
 
 pub mod api_fuzz;
 pub mod chaos;
@@ -13,6 +13,7 @@ pub mod crowd;
 pub mod events;
 pub mod failover;
 pub mod fidelity;
+pub mod follow;
 pub mod links;
 pub mod masters;
 pub mod promotion;

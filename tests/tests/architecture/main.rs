@@ -52,6 +52,7 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
         "node/runtime",
         &["api", "cluster", "core", "otlp", "replication", "rocketmq", "rocketmq-grpc", "rules", "secrets"],
     ),
+    ("node/name-server", &["core", "replication", "rocketmq", "runtime"]),
     ("node/targets", &["core", "rocketmq", "rules"]),
     ("node/bus", &["api", "core", "replication", "rocketmq", "rules", "runtime", "targets"]),
     (

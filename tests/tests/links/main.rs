@@ -4,6 +4,7 @@ mod access_control;
 mod delayed;
 mod drift;
 mod drills;
+mod follow;
 mod groups;
 mod pops;
 mod queues;

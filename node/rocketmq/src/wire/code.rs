@@ -36,6 +36,8 @@ pub mod request {
     pub const GET_ALL_CONSUMER_OFFSET: i32 = RequestCode::GetAllConsumerOffset.to_i32();
     /// Brokers and queues of a topic.
     pub const GET_ROUTEINFO_BY_TOPIC: i32 = RequestCode::GetRouteinfoByTopic.to_i32();
+    /// Makes a client rebalance its consumers.
+    pub const NOTIFY_CONSUMER_IDS_CHANGED: i32 = RequestCode::NotifyConsumerIdsChanged.to_i32();
     /// Clusters and brokers known to a name server.
     pub const GET_BROKER_CLUSTER_INFO: i32 = RequestCode::GetBrokerClusterInfo.to_i32();
     /// Creates or changes a consumer group on one broker.
@@ -209,6 +211,7 @@ mod tests {
             (request::GET_EARLIEST_MSG_STORETIME, 32),
             (request::GET_ALL_CONSUMER_OFFSET, 43),
             (request::GET_ROUTEINFO_BY_TOPIC, 105),
+            (request::NOTIFY_CONSUMER_IDS_CHANGED, 40),
             (request::GET_BROKER_CLUSTER_INFO, 106),
             (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, 200),
             (request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, 201),

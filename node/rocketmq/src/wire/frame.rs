@@ -172,6 +172,33 @@ pub fn serialization(frame: &[u8]) -> Result<Serialization, Error> {
     }
 }
 
+/// Programming language of a client, as far as it matters to us (Apache `LanguageCode`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Language {
+    Java,
+    Cpp,
+    Other,
+}
+
+/// Language that a frame (bytes after the length word) names; [`Language::Other`] if the header is malformed.
+#[must_use]
+pub fn language(frame: &[u8]) -> Language {
+    match *frame {
+        [1, _, _, _, _, _, 0, ..] => Language::Java,
+        [1, _, _, _, _, _, 1, ..] => Language::Cpp,
+        [0, high, middle, low, ref rest @ ..] => {
+            let length = usize::try_from(u32::from_be_bytes([0, high, middle, low])).unwrap_or(usize::MAX);
+            let header = rest.get(..length).and_then(|header| super::json::parse(header).ok());
+            match header.as_ref().and_then(|header| header.get("language")?.as_str()) {
+                Some("JAVA") => Language::Java,
+                Some("CPP") => Language::Cpp,
+                _ => Language::Other,
+            }
+        }
+        _ => Language::Other,
+    }
+}
+
 /// Parses a frame: the bytes after the length word. The body is a slice of it.
 ///
 /// # Errors

@@ -58,6 +58,10 @@ pub const KEY_ROTATION: Restarted =
 pub const LOAD_REPORTS: Restarted =
     Restarted { name: "load_reports", effect: "the leader spreads queues without knowing their load here" };
 
+/// Answers route requests of applications.
+pub const NAME_SERVER: Restarted =
+    Restarted { name: "name_server", effect: "applications get no routes from this node" };
+
 /// Samples the rates of the partitions of this node.
 pub const PARTITION_RATES: Restarted =
     Restarted { name: "partition_rates", effect: "the rates of this node's queues stand still" };

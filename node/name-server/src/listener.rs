@@ -1,0 +1,93 @@
+//! Accepts clients, on a thread of its own: they are not authenticated, and must not delay the node's lease.
+
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::{Instant, sleep};
+
+use crate::instances::{Connected, Node};
+use crate::router::{Client, Router};
+use crate::{NameServerSettings, connection};
+
+/// Pause after the system refused a connection, for example for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Minimum time between two warnings about refused connections.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Binds the address.
+///
+/// # Errors
+/// The error of the system, for example if the port is in use.
+pub fn bind(settings: &NameServerSettings) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(settings.listen)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+/// Serves clients until it is dropped. Returns only after a failure.
+pub async fn serve(listener: Arc<TcpListener>, settings: NameServerSettings, node: Node) {
+    let (mut ended, end) = oneshot::channel();
+    let run = move || {
+        let work = async {
+            tokio::select! {
+                failed = accept(&listener, settings, node) => failed,
+                () = ended.closed() => Ok(()),
+            }
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let result = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, work));
+        let _ = ended.send(result);
+    };
+    let result = match std::thread::Builder::new().name("name-server".to_owned()).spawn(run) {
+        Ok(_) => end.await.unwrap_or_else(|gone| Err(io::Error::other(gone))),
+        Err(error) => Err(error),
+    };
+    if let Err(error) = result {
+        tracing::error!(%error, "the name server failed");
+    }
+}
+
+async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node) -> io::Result<()> {
+    let listener = tokio::net::TcpListener::from_std(listener.try_clone()?)?;
+    let NameServerSettings { instance, addresses, maximum_connections, .. } = settings;
+    tracing::info!(address = %listener.local_addr()?, %instance, "the name server listens");
+    let router = Rc::new(Router { instances: Connected::new(node, instance.clone()), source: instance });
+    let (addresses, places) = (Rc::new(addresses), Arc::new(Semaphore::new(maximum_connections)));
+    let mut next_warning = Instant::now();
+    let mut warn = |why: &dyn std::fmt::Display| {
+        if Instant::now() >= next_warning {
+            next_warning = Instant::now() + WARNING_INTERVAL;
+            tracing::warn!(%why, maximum_connections, "the name server refuses connections");
+        }
+    };
+    loop {
+        let (socket, address) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                warn(&error);
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let Ok(place) = Arc::clone(&places).try_acquire_owned().inspect_err(|full| warn(full)) else { continue };
+        let (router, addresses) = (Rc::clone(&router), Rc::clone(&addresses));
+        spawn_local(async move {
+            let served = async {
+                socket.set_nodelay(true)?;
+                let own = [socket.local_addr()?.to_string()];
+                let addresses = if addresses.is_empty() { own.as_slice() } else { addresses.as_slice() };
+                connection::serve(socket, Client::new(address), &router, addresses).await
+            };
+            if let Err(error) = served.await {
+                tracing::debug!(client = %address, %error, "a connection to the name server ended");
+            }
+            drop(place);
+        });
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the instance that serves a topic. Does no I/O.
+
+use std::collections::BTreeSet;
+
+use causeway_core::link::{Direction, GroupTopic, Link};
+use causeway_core::name::Name;
+use causeway_core::operation::{OperationKind, OperationStep};
+use causeway_core::state::State;
+use causeway_runtime::links::group_names::is_kept;
+
+/// Producers that get no route for their topic ask for this one, and send to its brokers whatever the permission of
+/// their topic is there.
+const TEMPLATE_TOPIC: &str = "TBW102";
+
+/// Push consumers subscribe to this topic of their group.
+const RETRY_PREFIX: &str = "%RETRY%";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Placement<'a> {
+    /// The topic has no route.
+    Hidden,
+    /// No link moves the topic.
+    Source,
+    /// The topic is served by the primary of this link.
+    Linked(&'a Link),
+    /// Retries of a group, at the instances where it consumes.
+    Retries(BTreeSet<&'a Name>),
+    /// Retries of a group whose offsets no link syncs.
+    Unsynced(&'a str),
+}
+
+/// Effect of a link's operation on its routes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// The primary serves.
+    Serving,
+    /// A switchover waits until clients have left the old primary.
+    Pausing,
+    /// A switchover that waits for no client is about to open the new primary.
+    Passing,
+    /// Topics of the new primary may still be closed.
+    Opening,
+}
+
+pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Placement<'a> {
+    if topic == TEMPLATE_TOPIC {
+        return Placement::Hidden;
+    }
+    let is_from_here = |link: &&Link| link.spec.source == *source && link.spec.direction == Direction::OneWay;
+    let links = view.links.values().filter(is_from_here);
+    if let Some(group) = topic.strip_prefix(RETRY_PREFIX) {
+        return retries(links.filter(|link| is_kept(link, group)).collect(), group);
+    }
+    // A client cannot change the name of its topic.
+    let links = links.filter(|link| link.spec.selects(topic) && link.spec.mapping.target_of(topic) == topic);
+    // Of several standbys, the one that is in use counts.
+    let link = links.max_by_key(|link| (link.primary != *source, link.operation.is_some()));
+    link.map_or(Placement::Source, Placement::Linked)
+}
+
+/// A consumer connects to all brokers of its routes, and a link writes no offsets where the group is connected. So the
+/// retries must name no instance at which the group does not consume.
+fn retries<'a>(links: Vec<&'a Link>, group: &'a str) -> Placement<'a> {
+    let first = GroupTopic { group: group.to_owned(), topic: String::new() };
+    let consumes = |link: &&&Link| link.homes.range(&first..).next().is_some_and(|(place, _)| place.group == group);
+    let used: BTreeSet<&Name> = links.iter().filter(consumes).map(|link| &link.primary).collect();
+    match () {
+        () if links.is_empty() => Placement::Unsynced(group),
+        () if used.is_empty() => Placement::Retries(links.iter().map(|link| &link.primary).collect()),
+        () => Placement::Retries(used),
+    }
+}
+
+pub(crate) fn phase(link: &Link) -> Phase {
+    match &link.operation {
+        Some(operation) if operation.step == OperationStep::Opening => Phase::Opening,
+        Some(operation) if operation.kind == OperationKind::Switchover && operation.route_seconds == 0 => {
+            Phase::Passing
+        }
+        Some(operation) if operation.kind == OperationKind::Switchover => Phase::Pausing,
+        _ => Phase::Serving,
+    }
+}

@@ -1,0 +1,324 @@
+//! Clients ask over a connection in memory. Both instances are simulated.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use causeway_core::ids::Timestamp;
+use causeway_core::link::{GroupTopic, Link, Pattern};
+use causeway_core::name::Name;
+use causeway_core::operation::{Operation, OperationKind, OperationStep};
+use causeway_core::partition::PartitionId;
+use causeway_core::state::State;
+use causeway_rocketmq::wire::code::{request, response};
+use causeway_rocketmq::wire::frame::{self, Frame};
+use causeway_rocketmq::{BrokerInfo, BrokerRoute, Permission, Queue, Route};
+use causeway_test_support::replica::{name, queue};
+use causeway_test_support::two_streams::{partition_at, with_a_link};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::{Instant, sleep};
+
+use crate::instances::{Failure, Instances};
+use crate::router::{Client, Router};
+use crate::{connection, handover};
+
+const TOPIC: &str = "refunds";
+
+/// Link `dr` from qingdao to hohhot. Each has one broker `a` with all topics.
+struct World {
+    state: RefCell<State>,
+    has_majority: Cell<bool>,
+    /// Permission of the topics by instance; an instance without one is away.
+    permissions: RefCell<BTreeMap<&'static str, u32>>,
+    is_proxied: Cell<bool>,
+    /// End of every queue.
+    end: Cell<i64>,
+}
+
+impl Instances for Rc<World> {
+    fn view(&self) -> Arc<State> {
+        Arc::new(self.state.borrow().clone())
+    }
+
+    fn is_current(&self) -> bool {
+        self.has_majority.get()
+    }
+
+    async fn route(&self, instance: &Name, topic: &str) -> Result<Arc<Route>, Failure> {
+        let permission = Permission(*self.permissions.borrow().get(instance.as_str()).ok_or(Failure::Unavailable)?);
+        if topic == "none" || topic == "new" && instance.as_str() == "hohhot" {
+            return Err(Failure::TopicMissing);
+        }
+        let (master, slaves) = (Some(format!("{instance}:1").into()), [(1, format!("{instance}:2").into())].into());
+        let broker = BrokerInfo { name: "a".into(), cluster: "c".into(), master, slaves };
+        let entry = BrokerRoute { broker, read_queues: 4, write_queues: 3, permission, topic_sys_flag: 0 };
+        Ok(Arc::new(Route { topic: topic.into(), brokers: vec![entry], is_proxied: self.is_proxied.get() }))
+    }
+
+    async fn end(&self, _: &Name, _: Queue) -> Result<i64, Failure> {
+        Ok(self.end.get())
+    }
+}
+
+impl World {
+    fn change(&self, change: impl FnOnce(&mut Link)) {
+        change(self.state.borrow_mut().links.get_mut(&name("dr")).unwrap());
+    }
+
+    fn permit(&self, permissions: &[(&'static str, u32)]) {
+        *self.permissions.borrow_mut() = permissions.iter().copied().collect();
+    }
+
+    fn step(&self, step: OperationStep, route_seconds: u32) {
+        let (kind, to, at) = (OperationKind::Switchover, name("hohhot"), Timestamp(1));
+        let operation =
+            Operation { kind, to, step, began: at, since: at, route_seconds, lost_seconds: None, waits_for: None };
+        self.change(|link| link.operation = Some(operation));
+    }
+
+    fn switch(&self) {
+        self.change(|link| (link.primary, link.operation) = (name("hohhot"), None));
+        self.permit(&[("qingdao", 4), ("hohhot", 6)]);
+    }
+
+    fn copy_to(&self, offset: i64) {
+        let mut state = self.state.borrow_mut();
+        let stream = state.streams_of_link(&name("dr")).next().unwrap().id;
+        state.partitions.insert(PartitionId { stream, source: queue(0).into() }, partition_at(offset));
+    }
+
+    fn connect(self: &Rc<Self>, language: &'static str) -> Application {
+        let (socket, served) = tokio::io::duplex(1 << 16);
+        let router = Router { instances: Rc::clone(self), source: name("qingdao") };
+        let (client, list) = (Client::new(([127, 0, 0, 1], 1).into()), ["n1:9876".to_owned(), "n2:9876".to_owned()]);
+        spawn_local(async move { connection::serve(served, client, &router, &list).await });
+        Application { socket, language, received: BytesMut::new(), notices: 0 }
+    }
+}
+
+struct Application {
+    socket: DuplexStream,
+    language: &'static str,
+    received: BytesMut,
+    /// Number of requests to rebalance.
+    notices: usize,
+}
+
+impl Application {
+    /// `None` if the connection is closed.
+    async fn ask(&mut self, code: i32, topic: &str) -> Option<Frame> {
+        let fields = json!({ "topic": topic });
+        let header = json!({ "code": code, "language": self.language, "opaque": 7, "flag": 0, "extFields": fields });
+        let header = header.to_string();
+        let length = u32::try_from(header.len()).unwrap();
+        let bytes = [&(length + 4).to_be_bytes(), &length.to_be_bytes(), header.as_bytes()].concat();
+        self.socket.write_all(&bytes).await.ok()?;
+        loop {
+            match frame::split(&mut self.received, 1 << 16).unwrap().map(|bytes| frame::decode(bytes).unwrap()) {
+                Some(reply) if reply.is_response() => return Some(reply).filter(|reply| reply.opaque == 7),
+                Some(notice) => self.notices += usize::from(notice.code == request::NOTIFY_CONSUMER_IDS_CHANGED),
+                None if self.socket.read_buf(&mut self.received).await.ok()? == 0 => return None,
+                None => {}
+            }
+        }
+    }
+
+    /// Brokers with their permissions, or the remark of a refusal.
+    async fn route(&mut self, topic: &str) -> String {
+        let Some(reply) = self.ask(request::GET_ROUTEINFO_BY_TOPIC, topic).await else { return "closed".to_owned() };
+        if reply.code != response::SUCCESS {
+            return format!("{}: {}", reply.code, reply.remark.unwrap());
+        }
+        let body: Value = serde_json::from_slice(&reply.body).unwrap();
+        let shown = |entry: &Value| format!("{} {}", entry["brokerName"].as_str().unwrap(), entry["perm"]);
+        body["queueDatas"].as_array().unwrap().iter().map(shown).collect::<Vec<_>>().join(", ")
+    }
+
+    async fn get(mut self, request: &[u8]) -> String {
+        let mut response = String::new();
+        for piece in request.chunks(3) {
+            let _ = self.socket.write_all(piece).await;
+            tokio::task::yield_now().await;
+        }
+        self.socket.read_to_string(&mut response).await.unwrap();
+        response
+    }
+}
+
+fn run(test: impl AsyncFnOnce(Rc<World>)) {
+    let world = World {
+        state: RefCell::new(with_a_link()),
+        has_majority: Cell::new(true),
+        permissions: RefCell::new([("qingdao", 6), ("hohhot", 4)].into()),
+        is_proxied: Cell::new(false),
+        end: Cell::new(9),
+    };
+    world.copy_to(5);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    LocalSet::new().block_on(&runtime, test(Rc::new(world)));
+}
+
+#[test]
+fn brokers_of_the_target_have_other_names() {
+    run(async |world| {
+        let mut client = world.connect("GO");
+        assert_eq!(client.route(TOPIC).await, "a 6");
+        world.switch();
+        let expected = concat!(
+            r#"{"brokerDatas":[{"brokerAddrs":{"0":"hohhot:1","1":"hohhot:2"},"brokerName":"hohhot.a","cluster":"c"}],"#,
+            r#""filterServerTable":{},"queueDatas":[{"brokerName":"hohhot.a","perm":6,"readQueueNums":4,"#,
+            r#""topicSysFlag":0,"writeQueueNums":3}]}"#
+        );
+        let body: Bytes = client.ask(request::GET_ROUTEINFO_BY_TOPIC, TOPIC).await.unwrap().body;
+        assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), serde_json::from_str::<Value>(expected).unwrap());
+        assert!(!body.contains(&b' '));
+        assert_eq!(client.route("new").await, "a 4", "not copied yet");
+        assert!(client.route("none").await.starts_with("17"));
+        assert!(client.route("TBW102").await.starts_with("17"), "it would lead producers to a closed instance");
+        assert_eq!(client.notices, 0);
+        world.is_proxied.set(true);
+        assert!(client.route(TOPIC).await.contains("behind proxies"));
+    });
+}
+
+#[test]
+fn a_switchover_takes_all_queues_until_the_target_is_open() {
+    run(async |world| {
+        let mut client = world.connect("JAVA");
+        assert_eq!(client.route(TOPIC).await, "a 6");
+        world.step(OperationStep::Closing, 60);
+        assert_eq!([client.route(TOPIC).await, client.route(TOPIC).await], ["a 0, (switchover) 4"; 2]);
+        assert_eq!(client.notices, 1);
+        world.step(OperationStep::Opening, 60);
+        world.change(|link| link.primary = name("hohhot"));
+        let opened = async {
+            sleep(Duration::from_secs(1)).await;
+            world.switch();
+        };
+        assert_eq!(tokio::join!(client.route(TOPIC), opened).0, "hohhot.a 6", "the request waits");
+    });
+}
+
+#[test]
+fn a_producer_that_was_not_paused_waits_for_its_copies() {
+    for language in ["JAVA", "CPP"] {
+        run(async |world| {
+            let mut client = world.connect(language);
+            assert_eq!(client.route(TOPIC).await, "a 6");
+            world.step(OperationStep::Draining, 0);
+            assert!(client.route(TOPIC).await.contains("in progress"), "it keeps sending");
+            world.switch();
+            world.end.set(5);
+            assert_eq!(client.route(TOPIC).await, "hohhot.a 4");
+            let in_flight = async {
+                sleep(Duration::from_millis(150)).await;
+                world.end.set(6);
+            };
+            assert_eq!(tokio::join!(client.route(TOPIC), in_flight).0, "hohhot.a 4");
+            world.end.set(20);
+            world.copy_to(6);
+            assert_eq!(client.route(TOPIC).await, "hohhot.a 6", "later messages are from other producers");
+        });
+    }
+}
+
+#[test]
+fn the_wait_for_copies_is_limited_and_a_failover_has_none() {
+    run(async |world| {
+        let [mut waiting, mut failed_over] = ["JAVA"; 2].map(|language| world.connect(language));
+        assert_eq!([waiting.route(TOPIC).await, failed_over.route(TOPIC).await], ["a 6", "a 6"]);
+        world.switch();
+        let began = Instant::now();
+        while waiting.route(TOPIC).await != "hohhot.a 6" {
+            assert!(began.elapsed() < handover::TIMEOUT * 2);
+        }
+        assert!(began.elapsed() >= handover::TIMEOUT);
+        world.change(|link| link.undecided = true);
+        world.permit(&[("hohhot", 6)]);
+        assert_eq!(failed_over.route(TOPIC).await, "hohhot.a 6");
+    });
+}
+
+#[test]
+fn a_node_without_a_majority_answers_only_while_the_standby_is_closed() {
+    run(async |world| {
+        world.has_majority.set(false);
+        assert_eq!(world.connect("JAVA").route(TOPIC).await, "a 6");
+        for permissions in [&[("qingdao", 6), ("hohhot", 6)][..], &[("qingdao", 6)]] {
+            world.permit(permissions);
+            let mut client = world.connect("JAVA");
+            assert!(client.route(TOPIC).await.contains("no majority"));
+            assert_eq!(client.route(TOPIC).await, "closed");
+        }
+        world.permit(&[("qingdao", 4), ("hohhot", 4)]);
+        world.step(OperationStep::Draining, 60);
+        assert!(world.connect("JAVA").route(TOPIC).await.contains("no majority"), "it may have been aborted");
+    });
+}
+
+#[test]
+fn a_group_without_synced_offsets_stays() {
+    run(async |world| {
+        world.change(|link| link.spec.groups.exclude.push(Pattern::new("audit").unwrap()));
+        world.switch();
+        for (retries, expected) in [("%RETRY%billing", "hohhot.a 6"), ("%RETRY%audit", "a 4")] {
+            let mut client = world.connect("JAVA");
+            assert_eq!([client.route(retries).await, client.route(TOPIC).await], [expected; 2]);
+        }
+    });
+}
+
+#[test]
+fn each_link_moves_its_own_topics_and_the_retries_of_their_groups() {
+    run(async |world| {
+        let mut other = world.state.borrow().links[&name("dr")].clone();
+        let home = |group: &str| (GroupTopic { group: group.to_owned(), topic: TOPIC.to_owned() }, name("qingdao"));
+        (other.spec.name, other.spec.topics.include) = (name("later"), vec![Pattern::new("stock").unwrap()]);
+        other.homes = [home("both"), home("depot")].into();
+        world.state.borrow_mut().links.insert(name("later"), other);
+        world.change(|link| {
+            link.spec.topics.exclude.push(Pattern::new("stock").unwrap());
+            link.spec.mapping.renamed.insert("renamed".to_owned(), "other".to_owned());
+            link.homes = [home("both"), home("billing")].into();
+        });
+        world.switch();
+        let mut client = world.connect("GO");
+        for (topic, expected) in [
+            (TOPIC, "hohhot.a 6"),
+            ("stock", "a 4"),
+            ("renamed", "a 4"),
+            ("%RETRY%billing", "hohhot.a 6"),
+            ("%RETRY%depot", "a 4"),
+            ("%RETRY%both", "hohhot.a 6, a 4"),
+        ] {
+            assert_eq!(client.route(topic).await, expected, "{topic}");
+        }
+        world.state.borrow_mut().links.remove(&name("dr"));
+        assert!(client.route(TOPIC).await.contains("no link selects"), "it is not sent back");
+    });
+}
+
+#[test]
+fn the_list_is_served_over_http_and_other_requests_are_refused() {
+    run(async |world| {
+        let listed = world.connect("").get(b"GET /rocketmq/nsaddr-unit?nofix=1 HTTP/1.1\r\nHost: n1\r\n\r\n").await;
+        assert!(listed.starts_with("HTTP/1.1 200") && listed.ends_with("16\r\n\r\nn1:9876;n2:9876\n"), "{listed}");
+        assert!(world.connect("").get(b"GET /metrics HTTP/1.0\r\n\r\n").await.starts_with("HTTP/1.1 404"));
+        assert!(world.connect("").get(b"GET \0\r\n\r\n").await.starts_with("HTTP/1.1 400"));
+        let began = Instant::now();
+        for unreadable in
+            [&b"POST / HTTP/1.1\r\n\r\n"[..], b"\0\0\0\x05\0\0\0\x01x", &[&b"GET /"[..], &[b'a'; 9_000]].concat()]
+        {
+            assert_eq!(world.connect("").get(unreadable).await, "");
+        }
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        assert_eq!(world.connect("").get(b"\0\0").await, "", "an idle connection is closed");
+        let reply = world.connect("JAVA").ask(request::DELETE_TOPIC_IN_NAMESRV, TOPIC).await.unwrap();
+        assert_eq!(reply.code, response::REQUEST_CODE_NOT_SUPPORTED);
+    });
+}

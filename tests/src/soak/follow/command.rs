@@ -1,0 +1,127 @@
+//! `causeway-soak follow`: three nodes, five applications, three moves.
+
+use std::fmt::Write as _;
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use serde_json::Value;
+
+use super::account::cost;
+use super::application::{Application, Kind};
+use super::journal::Journal;
+use super::regions::{self, Move, Moved, Regions, TIMEOUT, name_server, wait_followed};
+use crate::members::Members;
+use crate::ports::Ports;
+use crate::scenario::markdown::{Table, grouped};
+use crate::soak::links::fixture::{Progress, now};
+
+/// Time of undisturbed work before a move and after it.
+const STEADY: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Clone, Args)]
+pub(in crate::soak) struct Options {
+    /// Clients; all without it
+    #[arg(value_enum)]
+    clients: Vec<Kind>,
+    /// The --route-seconds of each switchover before the failover
+    #[arg(long, value_delimiter = ',', default_value = "60,0")]
+    route_seconds: Vec<u32>,
+}
+
+/// Prints the report. Exit code 1 when a promise is broken.
+pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCode {
+    let kinds = if options.clients.is_empty() { Kind::value_variants() } else { &options.clients };
+    let folder = tempfile::Builder::new().prefix("causeway-follow-soak-").tempdir().unwrap().keep();
+    progress(&format!("starting nodes and brokers; logs and journals are in {}", folder.display()));
+    let ports = Ports::reserve();
+    let list: Vec<String> = (0..3).map(|place| format!("127.0.0.1:{}", ports.at(place))).collect();
+    let mut members = Members::found_each(&folder, &["local"; 3], |place, _| name_server(&list[place], &list));
+    let mut regions = Regions::start(members.node(2), kinds);
+    let mut applications: Vec<_> = kinds.iter().map(|kind| Application::start(*kind, &list[2], &folder)).collect();
+    applications.iter_mut().for_each(|application| regions.wait_ready(application));
+    let mut moves = Vec::new();
+    for how in options.route_seconds.iter().map(|seconds| Move::Switchover(*seconds)).chain([Move::Failover]) {
+        progress("waiting until the link syncs the offsets of all groups to the standby");
+        let is_there = |group: &&Value| group["home"] == regions::name(regions.primary) || group["name"] == "python";
+        members.node(2).wait_for("/v1/links/dr/groups", "all groups to be at the primary", TIMEOUT, |groups| {
+            groups["items"].as_array().is_some_and(|groups| groups.iter().filter(is_there).count() == kinds.len())
+        });
+        sleep(STEADY);
+        progress(&format!("{how:?}"));
+        if how == Move::Failover {
+            members.kill9(0);
+            members.wait_leader();
+        }
+        let moved = regions.make(members.node(2), how);
+        applications.iter_mut().for_each(|application| wait_followed(application, &moved));
+        sleep(STEADY);
+        let journals: Vec<_> =
+            applications.iter().map(|application| (application.kind, application.journal())).collect();
+        moves.push(judge(&moved, &journals, moves.is_empty()));
+        println!("{}", moves.last().unwrap().0);
+    }
+    progress("starting the lost brokers");
+    regions.recover(members.node(2));
+    let mut broken: Vec<String> = moves.into_iter().flat_map(|(_, broken)| broken).collect();
+    let mut table = Table::new(&["client", "acknowledged", "never delivered", "delivered from wrong offsets"]);
+    for application in &mut applications {
+        let (title, journal) = (application.kind.title(), application.finish());
+        let (missing, foreign) = (journal.missing(), journal.foreign());
+        let acknowledged = journal.sends.iter().filter(|send| send.site.is_some()).count();
+        table.row(&[title.to_owned(), grouped(acknowledged), grouped(missing.len()), grouped(foreign)]);
+        broken
+            .extend((!missing.is_empty() || foreign > 0).then(|| format!("{title} lacks {missing:?}, or got others")));
+    }
+    println!("### All moves\n\n{}", table.text());
+    broken.iter().for_each(|broken| progress(&format!("BROKEN: {broken}")));
+    if !broken.is_empty() {
+        return ExitCode::FAILURE;
+    }
+    drop((applications, members));
+    std::fs::remove_dir_all(folder).unwrap();
+    progress("every promise was kept");
+    ExitCode::SUCCESS
+}
+
+/// The report of a move, and its broken promises.
+fn judge(moved: &Moved, journals: &[(Kind, Journal)], is_first: bool) -> (String, Vec<String>) {
+    let seconds = |milliseconds: i64| format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100);
+    let mut text = match moved.how {
+        Move::Switchover(seconds) => format!("### Switchover with `--route-seconds {seconds}`"),
+        Move::Failover => "### Failover".to_owned(),
+    };
+    let mut table = Table::new(&[
+        "client",
+        "producer moved after",
+        "its longest pause",
+        "failed sends",
+        "consumers moved after",
+        "their longest pause",
+        "repeated",
+    ]);
+    let mut broken = Vec::new();
+    for (kind, journal) in journals {
+        let (title, cost) = (kind.title(), cost(journal, moved, now()));
+        let [producer, pause, consumers, silence] =
+            [cost.producer, cost.pause, cost.consumers, cost.silence].map(seconds);
+        table.row(&[
+            title.to_owned(),
+            producer,
+            pause,
+            grouped(cost.failed),
+            consumers,
+            silence,
+            grouped(cost.repeated),
+        ]);
+        let is_exact = matches!(moved.how, Move::Switchover(60..));
+        // Its consumers stay connected to the instance that they left, so no offsets are synced to there.
+        let is_stale = *kind == Kind::Python && !is_first;
+        if !is_stale && (!cost.unexpected.is_empty() || is_exact && cost.across > 0) {
+            broken.push(format!("{title} got more again than predicted in {moved:?}: {cost:?}"));
+        }
+    }
+    write!(text, "\n\nThe command took {}.\n\n{}", seconds(moved.opened - moved.began), table.text()).unwrap();
+    (text, broken)
+}

@@ -1,0 +1,132 @@
+//! Two clusters whose brokers have the same names, the link `dr` between them, and its moves.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::application::{Application, Kind};
+use super::journal::TARGET_OFFSET;
+use crate::brokers::{Cluster, ClusterSettings, MASTERS, Version};
+use crate::java::{self, Numbered};
+use crate::members::succeeded;
+use crate::scenario::node::{NewStream, Node, NodeSettings};
+use crate::soak::links::fixture::{Site, now};
+
+/// Queues of a topic on each master.
+const QUEUES: u32 = 2;
+
+const FILLER: &str = "filler";
+
+pub const TIMEOUT: Duration = Duration::from_secs(400);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Move {
+    /// With these `--route-seconds`.
+    Switchover(u32),
+    /// The brokers of the primary are killed first.
+    Failover,
+}
+
+/// A move that was made. Times are milliseconds since 1970.
+#[derive(Debug, Clone, Copy)]
+pub struct Moved {
+    pub how: Move,
+    pub to: Site,
+    pub began: i64,
+    /// End of the command.
+    pub opened: i64,
+}
+
+pub struct Regions {
+    source: Cluster,
+    target: Cluster,
+    pub primary: Site,
+}
+
+/// Settings of a node that is a name server at `listen`.
+pub fn name_server(listen: &str, all: &[String]) -> NodeSettings {
+    let settings = NodeSettings::default().text("name_server.listen", listen);
+    settings.text("name_server.instance", "source").text("name_server.addresses", &all.join(";"))
+}
+
+pub fn name(site: Site) -> &'static str {
+    if site == Site::Source { "source" } else { "target" }
+}
+
+impl Regions {
+    /// Creates the topics of these applications, and waits until the link copies them.
+    pub fn start(node: &Node, kinds: &[Kind]) -> Self {
+        let [source, target] = ["source", "target"].map(|name| {
+            let settings = ClusterSettings::several_masters(Version::V5_5_0);
+            let cluster = Cluster::start(ClusterSettings { name: name.to_owned(), ..settings });
+            kinds.iter().for_each(|kind| cluster.admin().create_topic(&kind.name(), QUEUES));
+            node.register(name, &cluster.access());
+            cluster
+        });
+        // The first messages of the target are copies, so that the link does not copy them back.
+        source.admin().create_topic(FILLER, QUEUES);
+        let filler = Numbered::new(TARGET_OFFSET.unsigned_abs() * u64::from(QUEUES * MASTERS));
+        java::produce_numbered(&source.access(), FILLER, &filler);
+        for name in kinds.iter().map(|kind| kind.name()) {
+            let (source, target) = (("source", FILLER), ("target", name.as_str()));
+            node.create_stream(&NewStream { name: &name, source, target, exact_born_timestamps: false });
+            node.wait_through(&name, TARGET_OFFSET);
+            succeeded(&node.command(&["stream", "delete", &name]));
+        }
+        let create = ["link", "create", "dr", "--from", "source", "--to", "target", "--exclude", FILLER];
+        succeeded(&node.command(&create));
+        node.wait_for("/v1/links/dr", "every stream to run", TIMEOUT, |link| {
+            link["figures"]["stream_states"]["running"] == kinds.len()
+        });
+        Self { source, target, primary: Site::Source }
+    }
+
+    /// Waits until an application works at the source, and its group has offsets in all queues of the target.
+    pub fn wait_ready(&self, application: &mut Application) {
+        application.wait("start", |journal| journal.consumers_arrived(Site::Source, 0).is_some());
+        let (began, name, admin) = (Instant::now(), application.kind.name(), self.target.admin());
+        for (broker, queue) in (0..self.target.brokers.len()).flat_map(|broker| (0..QUEUES).map(move |id| (broker, id)))
+        {
+            while admin.group_offset(broker, &name, &name, queue) < Some(TARGET_OFFSET) {
+                assert!(began.elapsed() < TIMEOUT, "the offsets of {name} are not synced");
+                sleep(Duration::from_millis(300));
+            }
+        }
+    }
+
+    /// Makes the other instance the primary.
+    pub fn make(&mut self, node: &Node, how: Move) -> Moved {
+        let (to, began) = (if self.primary == Site::Source { Site::Target } else { Site::Source }, now());
+        match how {
+            Move::Switchover(seconds) => {
+                let seconds = seconds.to_string();
+                succeeded(&node.command(&["link", "switchover", "dr", "--to", name(to), "--route-seconds", &seconds]));
+            }
+            Move::Failover => {
+                self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9());
+                succeeded(&node.command(&["link", "failover", "dr", "--to", name(to), "--force"]));
+            }
+        }
+        self.primary = to;
+        Moved { how, to, began, opened: now() }
+    }
+
+    /// Starts the brokers that were lost in a failover, and copies what only they have.
+    pub fn recover(&mut self, node: &Node) {
+        let lost = if self.primary == Site::Source { Site::Target } else { Site::Source };
+        self.at(lost).brokers.iter_mut().for_each(|broker| broker.start());
+        node.wait_for("/v1/links/dr", "the end of the failover", TIMEOUT, |link| link["operation"].is_null());
+        succeeded(&node.command(&["link", "divergence", "dr", "--copy"]));
+    }
+
+    fn at(&mut self, site: Site) -> &mut Cluster {
+        if site == Site::Source { &mut self.source } else { &mut self.target }
+    }
+}
+
+/// Waits until the producer and both consumers of an application work at the new primary.
+pub fn wait_followed(application: &mut Application, moved: &Moved) {
+    application.wait(&format!("follow {moved:?}"), |journal| {
+        let produces = journal.producer_arrived(moved.to, moved.opened);
+        produces.and_then(|since| journal.consumers_arrived(moved.to, since)).is_some()
+    });
+}
