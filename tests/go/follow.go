@@ -30,6 +30,7 @@ func main() {
 	for member := range 2 {
 		instance := fmt.Sprint("consumer", member)
 		receiver, err := rocketmq.NewPushConsumer(consumer.WithGroupName(topic), consumer.WithInstance(instance),
+			consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 			consumer.WithNsResolver(primitive.NewHttpResolver(instance, list)))
 		check(err)
 		receive := func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

@@ -170,7 +170,8 @@ fn brokers_of_the_target_have_other_names() {
         assert_eq!(client.route(TOPIC).await, "a 6");
         world.switch();
         let expected = concat!(
-            r#"{"brokerDatas":[{"brokerAddrs":{"0":"hohhot:1","1":"hohhot:2"},"brokerName":"hohhot.a","cluster":"c"}],"#,
+            r#"{"brokerDatas":[{"brokerAddrs":{"0":"hohhot:1","1":"hohhot:2"},"brokerName":"hohhot.a","#,
+            r#""cluster":"c"}],"#,
             r#""filterServerTable":{},"queueDatas":[{"brokerName":"hohhot.a","perm":6,"readQueueNums":4,"#,
             r#""topicSysFlag":0,"writeQueueNums":3}]}"#
         );
