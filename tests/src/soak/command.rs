@@ -16,7 +16,7 @@ use super::promotion::{Arrivals, PromotionPlan, PromotionReport};
 use super::rotation::RotationPlan;
 use super::slave_reads::{ColdReport, SlaveReadsPlan, TakeoverReport};
 use super::{
-    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, links, masters, promotion, rotation, shapes,
+    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, links, masters, promotion, rotation, shapes,
     slave_reads, sql92,
 };
 use crate::brokers::Version;
@@ -45,6 +45,8 @@ enum Command {
     Links(links::command::Options),
     /// Links between clusters in controller mode, with acting masters, DLedger or tiered storage
     Shapes(shapes::Options),
+    /// Java, Go and Python applications follow switchovers and a failover; needs Go and Python, and prints its report
+    Follow(follow::command::Options),
     /// Compares two dumps of topics that a failed test left behind; exit code 2 when they cannot be read
     Compare(compare::Options),
 }
@@ -169,6 +171,7 @@ pub fn main() -> ExitCode {
         Command::Compare(options) => return compare::run(&options),
         Command::Links(options) => return links::command::run(&options, report.as_deref(), &progress),
         Command::Shapes(options) => return shapes::run(&options, report.as_deref(), &progress),
+        Command::Follow(options) => return follow::command::run(&options, &progress),
         Command::All(seed) => all(seed),
         Command::One(soak) => vec![soak],
     };
