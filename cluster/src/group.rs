@@ -30,6 +30,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod threads;
+pub mod waiting;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

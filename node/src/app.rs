@@ -15,6 +15,7 @@
 //! A node has a thread with an actor system of its own, so it can be started from any runtime, and several times in one
 //! process. It never ends the process and changes no global state.
 
+pub mod admin_token;
 mod assembly;
 mod background;
 mod begin;
@@ -150,6 +151,8 @@ pub enum Error {
     },
     #[error("the backup {} cannot be read: {reason}", path.display())]
     Backup { path: PathBuf, reason: String },
+    #[error("node.admin_token_file cannot be used: {reason}")]
+    AdminToken { reason: String },
     /// The cluster did not admit the node; nothing was changed on its disk.
     #[error(transparent)]
     NotJoined(#[from] causeway_cluster::group::join::JoinError),
@@ -175,7 +178,7 @@ impl Error {
             Self::Http(error) => error.code(),
             Self::NoData { .. } | Self::NoCluster { .. } => ErrorCode::DataDirectory,
             Self::InUse { .. } | Self::Unfinished { .. } | Self::OnlyVoter { .. } => ErrorCode::DataDirectory,
-            Self::Backup { .. } => ErrorCode::FileUnusable,
+            Self::Backup { .. } | Self::AdminToken { .. } => ErrorCode::FileUnusable,
             Self::NoJoinToken => ErrorCode::Unauthenticated,
             Self::Removed { .. } => ErrorCode::NoSuchNode,
             Self::Undecided { code, .. } => *code,

@@ -22,6 +22,7 @@ pub mod enroll;
 pub mod exit;
 pub mod explain;
 pub mod failures;
+pub mod form;
 pub mod health;
 pub mod history;
 pub mod http;
@@ -131,6 +132,7 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
         Command::Inspect { directory } => inspect(&directory, shared.output, &mut screen),
         Command::Explain { code } => explain::explain(code.as_deref(), shared.output, &mut screen),
         Command::Cluster(ClusterCommand::Init { config }) => enroll::init(config.as_deref(), &mut screen),
+        Command::Cluster(ClusterCommand::Form(arguments)) => form::form(&arguments, &shared, &mut screen),
         Command::Cluster(ClusterCommand::Join { peer, join_token_file, config }) => {
             enroll::join(&peer, join_token_file.as_deref(), config.as_deref(), &mut screen)
         }

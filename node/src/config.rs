@@ -84,6 +84,8 @@ pub struct NodeSection {
     pub secret_places: AllowedPlaces,
     /// Programs and addresses that may provide credentials of instances.
     pub credential_providers: Providers,
+    /// File with the administrator's token, which every start commits.
+    pub admin_token_file: Option<PathBuf>,
 }
 
 impl NodeSection {

@@ -28,6 +28,8 @@ pub enum JoinError {
     NoAnswer { address: String, error: transport::Error },
     #[error(transparent)]
     Refused(Refusal),
+    #[error("the node at {address} has no data, and waits for a cluster itself")]
+    Waiting { address: String },
     /// The cluster was unable to commit the request.
     #[error(transparent)]
     Cluster(#[from] Error),
@@ -40,6 +42,7 @@ impl JoinError {
         match self {
             Self::NoAnswer { error, .. } => code_of(error),
             Self::Refused(refusal) => refusal.code(),
+            Self::Waiting { .. } => ErrorCode::Unavailable,
             Self::Cluster(error) => error.code(),
         }
     }
@@ -72,6 +75,7 @@ async fn request(
     match Answer::decode(&answer.body)? {
         Answer::Joined(joined) => Ok(joined),
         Answer::NotJoined(refusal) => Err(JoinError::Refused(refusal)),
+        Answer::Waiting { address } => Err(JoinError::Waiting { address }),
         Answer::Failed(failure) => Err(Error::from(failure).into()),
         other => Err(super::unexpected(other).into()),
     }

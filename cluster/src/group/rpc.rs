@@ -80,6 +80,11 @@ pub(crate) enum Answer {
     /// The node was rejected by the state machine.
     NotJoined(Refusal),
     Failed(Failure),
+    /// The receiver has no data, and waits for a cluster itself.
+    Waiting {
+        /// Its cluster address.
+        address: String,
+    },
 }
 
 /// Information for a node that has joined.

@@ -42,7 +42,7 @@ const PAGE: &str = include_str!("../../../docs/api.md");
 const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
 
 /// Requests on the page that do not belong to the JSON API: health check, pages of error codes, EventBridge API.
-const OTHERS: [&str; 3] = ["GET /healthz", "GET /errors/CWY-0104", "POST /"];
+const OTHERS: [&str; 4] = ["GET /healthz", "GET /readyz", "GET /errors/CWY-0104", "POST /"];
 
 /// Requests on the page with their descriptions. `?dry_run=true` belongs to the request beside it.
 fn requests() -> BTreeMap<String, String> {

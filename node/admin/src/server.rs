@@ -220,6 +220,7 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         .configure(crate::buses::events::routes)
         .service(web::resource(format!("{}{{action:.+}}", older_sdk::PREFIX)).route(web::post().to(older_sdk::handle)))
         .configure(status::routes)
+        .configure(crate::cluster::ready::routes)
         .configure(watch::routes)
         .configure(crate::overview::routes)
         .configure(session::routes)

@@ -74,9 +74,21 @@ impl Authority {
     /// # Errors
     /// All problems of the two files.
     pub fn open(directory: &Path, now: Timestamp) -> Result<Self, Vec<Error>> {
-        let (path, key_path) = (directory.join(AUTHORITY_FILE), directory.join(AUTHORITY_KEY_FILE));
+        let key_path = directory.join(AUTHORITY_KEY_FILE);
+        Self::with_key(directory.join(AUTHORITY_FILE), &key_path, read_key(&key_path), now)
+    }
+
+    /// Opens an authority whose files a platform mounts. The platform decides who can access the key.
+    ///
+    /// # Errors
+    /// All problems of the two files.
+    pub fn open_mounted(path: &Path, key_path: &Path, now: Timestamp) -> Result<Self, Vec<Error>> {
+        Self::with_key(path.to_owned(), key_path, Key::read_any(key_path), now)
+    }
+
+    fn with_key(path: PathBuf, key_path: &Path, key: Result<Key, Error>, now: Timestamp) -> Result<Self, Vec<Error>> {
         let bundle = Certificate::read_all(&path).and_then(|found| found.ok_or_else(|| Error::missing(&path)));
-        let (bundle, key) = match (bundle, read_key(&key_path)) {
+        let (bundle, key) = match (bundle, key) {
             (Ok(bundle), Ok(key)) => (bundle, key),
             (bundle, key) => return Err(bundle.err().into_iter().chain(key.err()).collect()),
         };
@@ -84,7 +96,7 @@ impl Authority {
         let Some(certificate) = bundle.iter().find(|certificate| certificate.has_public_key(&public_key)).cloned()
         else {
             let what = format!("is not the key of a certificate in {}", path.display());
-            return Err(vec![Error::unusable(&key_path, what)]);
+            return Err(vec![Error::unusable(key_path, what)]);
         };
         let authority = Self { certificate, bundle, key, path };
         authority.check(now).map_err(|error| vec![error])?;

@@ -230,6 +230,19 @@ impl Folder {
         replaced
     }
 
+    /// Replaces a file of certificates that has no key, or writes it if there is none.
+    ///
+    /// # Errors
+    /// [`Error`] if it cannot be written. The old file is then unchanged.
+    pub fn replace_certificate(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        let path = self.path.join(name);
+        let new = unfinished(&path);
+        discard(&new);
+        create(&new, bytes, CERTIFICATE_MODE, None)?;
+        fs::rename(&new, &path).map_err(Error::system(&path, "replaced"))?;
+        self.sync()
+    }
+
     fn sync(&self) -> Result<(), Error> {
         self.handle.sync_all().map_err(Error::system(&self.path, "synced"))
     }

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use rcgen::{KeyPair, PublicKeyData};
 use rustls::crypto::ring::sign::any_supported_type;
-use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{PrivateKeyDer, alg_id};
 use zeroize::Zeroizing;
 
 use crate::files::Content;
@@ -41,6 +41,22 @@ impl Key {
         Ok(Some((Self(Zeroizing::new(key)), content)))
     }
 
+    /// Like [`Self::read`], and also accepts PKCS #1 and SEC 1, which Helm and cert-manager write.
+    ///
+    /// # Errors
+    /// [`Error`] if the file is missing, cannot be read or contains no key that can sign here.
+    pub fn read_any(path: &Path) -> Result<Self, Error> {
+        let (der, _) = read_der(path)?.ok_or_else(|| Error::missing(path))?;
+        let wrapped = |algorithm: &[u8]| KeyPair::try_from(pkcs8(algorithm, der.secret_der()).as_slice()).ok();
+        let key = match &*der {
+            PrivateKeyDer::Pkcs1(_) => wrapped(&alg_id::RSA_ENCRYPTION),
+            PrivateKeyDer::Sec1(_) => wrapped(&alg_id::ECDSA_P256).or_else(|| wrapped(&alg_id::ECDSA_P384)),
+            other => KeyPair::try_from(other).ok(),
+        };
+        let unknown = || Error::unusable(path, format!("holds a key that no node can use; needed is {KINDS}"));
+        key.map(|key| Self(Zeroizing::new(key))).ok_or_else(unknown)
+    }
+
     /// Public key in the format of [`read_public_key`].
     #[must_use]
     pub fn public_key(&self) -> Vec<u8> {
@@ -55,6 +71,24 @@ impl Key {
     pub(super) fn pair(&self) -> &KeyPair {
         &self.0
     }
+}
+
+/// Encodes a `PrivateKeyInfo` of RFC 5208: version 0, the algorithm, the key.
+fn pkcs8(algorithm: &[u8], key: &[u8]) -> Zeroizing<Vec<u8>> {
+    const INTEGER: u8 = 0x02;
+    const OCTET_STRING: u8 = 0x04;
+    const SEQUENCE: u8 = 0x30;
+    let value = |tag: u8, content: &[u8]| {
+        // No supported key is longer; it would be rejected with this length.
+        let length = match u16::try_from(content.len()).unwrap_or(u16::MAX).to_be_bytes() {
+            [0, short @ 0..=0x7f] => vec![short],
+            [0, low] => vec![0x81, low],
+            [high, low] => vec![0x82, high, low],
+        };
+        Zeroizing::new([[tag].as_slice(), &length, content].concat())
+    };
+    let parts = [value(INTEGER, &[0]), value(SEQUENCE, algorithm), value(OCTET_STRING, key)];
+    value(SEQUENCE, &Zeroizing::new(parts.each_ref().map(|part| part.as_slice()).concat()))
 }
 
 /// Supported kinds of keys.

@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`span`] (validity periods), [`subject`] (owners of certificates), [`files`], [`key`],
 //! [`certificate`], [`authority`] (signing), [`survey`] (lists and checks a directory), [`trial`] (loads files as a
-//! node does).
+//! node does), [`keep`] (renews the files of one node).
 //!
 //! A node is identified by the DNS name `NODE.node.causeway` in its certificate; addresses prove nothing between nodes.
 //! Keys are never displayed, and an authority is never replaced.
@@ -10,6 +10,7 @@
 pub mod authority;
 pub mod certificate;
 pub mod files;
+pub mod keep;
 pub mod key;
 pub mod span;
 pub mod subject;

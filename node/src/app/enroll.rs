@@ -10,6 +10,7 @@ use causeway_admin::http::auth::token_hash;
 use causeway_cluster::Joined;
 use causeway_cluster::archive::{self, Interrupted, Purpose};
 use causeway_cluster::group::join::{self, DirectoryState, JoinError};
+use causeway_cluster::group::waiting::Waiting;
 use causeway_cluster::liveness::LeaseTerms;
 use causeway_cluster::restore::Salvaged;
 use causeway_cluster::transport::Security;
@@ -67,6 +68,15 @@ pub fn found(config: &NodeConfig) -> Result<Enrolled, Error> {
             }),
         },
     }
+}
+
+/// Tells nodes that ask to join that this one has no data either. Only for an empty data directory.
+///
+/// # Errors
+/// [`Error`] if the certificates or the address cannot be used.
+pub async fn wait(config: &NodeConfig) -> Result<Waiting, Error> {
+    let Some(section) = &config.cluster else { return Err(Error::Alone) };
+    Ok(Waiting::listen(section.listen, node_spec(config, section), security(section, config)?).await?)
 }
 
 /// Joins a cluster: sends a join token to the member at `address` and prepares the data directory of the admitted node.

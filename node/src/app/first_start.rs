@@ -17,7 +17,7 @@ use causeway_runtime::debounce::Debounce;
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
-use crate::app::{Error, random};
+use crate::app::{Error, admin_token, random};
 use crate::config::{ClusterSection, InstanceConfig, NodeConfig, NodeSection};
 
 /// Name of the token that a new cluster gets.
@@ -46,14 +46,18 @@ pub(super) async fn found(cluster: &Group) -> Result<(), Error> {
     Ok(())
 }
 
-/// Registers the start of this process and the instances of its configuration. Without `time_limit`, retries until this
-/// is committed.
+/// Registers the start of this process, and the token and the instances of its configuration. Without `time_limit`,
+/// retries until this is committed.
 pub(super) async fn introduce(cluster: &Group, config: &NodeConfig, time_limit: Option<Duration>) -> Result<(), Error> {
     let NodeSection { name, region, .. } = config.node.clone();
     let address = config.cluster.as_ref().map(ClusterSection::address);
     let spec = NodeSpec { name, region, address, supports: CURRENT_VERSION };
+    let token = config.node.admin_token_file.as_deref().map(admin_token::read).transpose()?;
     let explain = |error: &causeway_cluster::Error| cluster.explainer().explain(error);
     until_committed("start the node", time_limit, explain, async || cluster.announce_start(spec.clone()).await).await?;
+    if let Some(token) = token {
+        commit_token(cluster, &token, time_limit).await?;
+    }
     for instance in &config.instances {
         register(cluster, instance, time_limit).await?;
     }
@@ -71,12 +75,16 @@ pub(super) async fn first_token(cluster: &Group) -> Result<Option<Zeroizing<Stri
 
 /// Creates a token for the administrator. It replaces the previous token of that name.
 pub(super) async fn put_token(cluster: &Group) -> Result<Zeroizing<String>, Error> {
-    let system = |reason: String| Error::System { what: "random bytes", reason };
-    let token = draw_token().map_err(|error| system(error.to_string()))?;
-    let name = Name::new(FIRST_TOKEN).map_err(|error| system(error.to_string()))?;
-    let command = Command::PutToken { name, hash: token_hash(&token) };
-    agree(cluster, "create the administrator's token", command, Some(PROPOSAL_TIMEOUT)).await?;
+    let token = draw_token().map_err(|error| Error::System { what: "random bytes", reason: error.to_string() })?;
+    commit_token(cluster, &token, Some(PROPOSAL_TIMEOUT)).await?;
     Ok(token)
+}
+
+async fn commit_token(cluster: &Group, token: &str, time_limit: Option<Duration>) -> Result<(), Error> {
+    let name = Name::new(FIRST_TOKEN).map_err(|error| Error::AdminToken { reason: error.to_string() })?;
+    let command = Command::PutToken { name, hash: token_hash(token) };
+    agree(cluster, "create the administrator's token", command, time_limit).await?;
+    Ok(())
 }
 
 async fn register(cluster: &Group, instance: &InstanceConfig, time_limit: Option<Duration>) -> Result<(), Error> {

@@ -1,11 +1,12 @@
 //! `causeway certs ...`: manages a private certificate authority in files, without a node.
 //!
-//! Parts: [`init`], [`issue`], [`issue_user`], [`renew`], [`show`]. All faults in options and required files are
-//! reported together, and nothing is changed then. Never shows a key.
+//! Parts: [`init`], [`issue`], [`issue_user`], [`keep`], [`renew`], [`show`]. All faults in options and required files
+//! are reported together, and nothing is changed then. Never shows a key.
 
 mod init;
 mod issue;
 mod issue_user;
+mod keep;
 mod renew;
 mod show;
 
@@ -39,6 +40,7 @@ pub fn execute(command: CertsCommand, format: Format, screen: &mut Screen) -> Ex
         CertsCommand::Init(arguments) => init::init(&arguments, now, format, screen),
         CertsCommand::Issue(arguments) => issue::issue(&arguments, now, format, screen),
         CertsCommand::IssueUser(arguments) => issue_user::issue(&arguments, now, format, screen),
+        CertsCommand::Keep(arguments) => keep::keep(&arguments, screen),
         CertsCommand::Renew(arguments) => renew::renew(&arguments, now, format, screen),
         CertsCommand::Show(place) => show::show(&place.directory, now, format, screen),
     };

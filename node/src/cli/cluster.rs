@@ -34,6 +34,7 @@ pub fn execute(session: &mut Session, command: ClusterCommand) -> Result<Exit, F
     match command {
         // These change a data directory, and have already been executed without a connection to a node.
         ClusterCommand::Init { .. }
+        | ClusterCommand::Form(_)
         | ClusterCommand::Join { .. }
         | ClusterCommand::Rejoin { .. }
         | ClusterCommand::Restore { .. }

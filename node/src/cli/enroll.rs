@@ -106,7 +106,7 @@ fn begins_anew(config: &NodeConfig, enrolled: Enrolled, path: Option<&Path>, scr
 }
 
 /// Checks the syntax of `--peer` before any connection.
-fn verify(peer: &str) -> Result<(), Failure> {
+pub(super) fn verify(peer: &str) -> Result<(), Failure> {
     parse::member(peer).map_err(|expected| Failure::usage(format!("--peer {peer}: {expected}")))
 }
 
@@ -115,7 +115,7 @@ fn next(path: Option<&Path>, screen: &mut Screen) {
     screen.line(format!("  next   causeway run{config}"));
 }
 
-fn failed(error: app::Error) -> Failure {
+pub(super) fn failed(error: app::Error) -> Failure {
     Failure::new(error.code(), error.to_string())
 }
 

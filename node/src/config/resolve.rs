@@ -46,6 +46,7 @@ pub fn resolve(draft: &Draft, faults: &mut Vec<Fault>) -> Option<NodeConfig> {
             data_directory: PathBuf::from(values.text("node.data_directory")),
             secret_places: secret_places(&mut values),
             credential_providers: credential_providers(&mut values),
+            admin_token_file: values.optional_text("node.admin_token_file").map(PathBuf::from),
         },
         cluster: cluster(&mut values),
         http: HttpSection { listen: values.address("http.listen"), tls: http_tls(&mut values) },

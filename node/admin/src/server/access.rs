@@ -39,7 +39,8 @@ pub(crate) async fn require_token<B: MessageBody>(
 fn is_open(path: &str) -> bool {
     let has_own_proof = path == webhook::PATH || path.starts_with(older_sdk::PREFIX);
     let signs_in = [session::PATH, sign_on::START, sign_on::CALLBACK].contains(&path);
-    path == "/healthz" || signs_in || has_own_proof || page::is_page(path) || error_pages::is_page(path)
+    let is_probe = ["/healthz", crate::cluster::ready::PATH].contains(&path);
+    is_probe || signs_in || has_own_proof || page::is_page(path) || error_pages::is_page(path)
 }
 
 fn decide(request: &ServiceRequest) -> Result<(), Error> {

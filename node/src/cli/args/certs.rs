@@ -18,6 +18,8 @@ pub enum CertsCommand {
     Issue(IssueArguments),
     /// Make a certificate and a key for a user of the API, to show in place of a token
     IssueUser(IssueUserArguments),
+    /// Issue the certificate of one node when it is due, with an authority that a platform mounts
+    Keep(KeepArguments),
     /// Make certificates of nodes anew, with new keys and the names that they have
     Renew(RenewArguments),
     /// Show which certificates there are, when they end and what is wrong with them
@@ -47,6 +49,32 @@ pub struct InitArguments {
     /// Options of every change.
     #[command(flatten)]
     pub change: Change,
+}
+
+/// The certificate of a node that is kept current.
+#[derive(Debug, Args)]
+pub struct KeepArguments {
+    /// The node's name, as node.name in its configuration
+    #[arg(long, value_name = "NODE")]
+    pub name: String,
+    /// IP address or DNS name that the certificate shall carry too, without a port; give it again for each
+    #[arg(long = "host", value_name = "HOST")]
+    pub hosts: Vec<String>,
+    /// PEM file of the authorities that the node trusts, among them the one that signs
+    #[arg(long, value_name = "FILE")]
+    pub authority_file: PathBuf,
+    /// PEM file of the key that signs
+    #[arg(long, value_name = "FILE")]
+    pub authority_key_file: PathBuf,
+    /// Directory for ca.pem and the node's two files
+    #[arg(long, value_name = "DIRECTORY")]
+    pub out: PathBuf,
+    /// Lifetime, at most until the authority ends: a number with h, d or y
+    #[arg(long, default_value = "90d", value_name = "TIME")]
+    pub valid_for: String,
+    /// Keep running, and renew after half of the lifetime or when the authority changes
+    #[arg(long)]
+    pub watch: bool,
 }
 
 /// A new certificate of a node.

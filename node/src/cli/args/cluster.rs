@@ -15,6 +15,8 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
+    /// Found, join or rejoin a cluster, as the data directory and the peers require; for platforms, before every run
+    Form(FormArguments),
     /// Let this node into a cluster, before its first run; the token comes from CAUSEWAY_JOIN_TOKEN or a file
     Join {
         /// Cluster address of any node
@@ -105,6 +107,23 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
     },
+}
+
+/// The nodes that form a cluster by themselves.
+#[derive(Debug, Args)]
+pub struct FormArguments {
+    /// Cluster addresses of all nodes, each as its cluster.advertise, with commas between
+    #[arg(long, required = true, value_delimiter = ',', value_name = "HOST:PORT")]
+    pub peers: Vec<String>,
+    /// The node that founds the cluster when all peers respond that they have no data; the same on all nodes
+    #[arg(long, value_name = "NODE")]
+    pub founder: Option<String>,
+    /// Give up after so many seconds (exit code 7)
+    #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
+    pub timeout_seconds: u64,
+    /// Configuration file of the node
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
 }
 
 /// One node.

@@ -37,6 +37,13 @@ pub(super) const KEYS: &[Key] = &[
          or asked, and nothing else. Not set: none.",
     ),
     optional(
+        "node.admin_token_file",
+        Form::Path,
+        "\"/run/secrets/causeway-token\"",
+        "File with the administrator's token: cwy_ and 40 to 256 random letters or digits. Every start of this node \
+         makes it the token of the whole cluster. Not set: the first start draws one and prints it.",
+    ),
+    optional(
         "cluster.listen",
         Form::Address,
         "\"10.0.0.5:7501\"",
