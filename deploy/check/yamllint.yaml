@@ -1,4 +1,5 @@
 extends: default
+ignore: ["templates/"]
 rules:
   braces: {max-spaces-inside: 1}
   document-start: disable
