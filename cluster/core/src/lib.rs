@@ -21,6 +21,7 @@ pub mod compat;
 pub mod delayed;
 pub mod delivery;
 pub mod error_code;
+pub mod failover_rule;
 pub mod fault;
 pub mod file_text;
 pub mod findings;

@@ -45,6 +45,7 @@ fn spec(excluded: &[&str], tags: &str) -> LinkSpec {
         about: Arc::default(),
         dead_letters: Selection::default(),
         objective: Default::default(),
+        failover_rule: None,
     }
 }
 

@@ -61,6 +61,7 @@ fn link() -> LinkSpec {
         about: Arc::default(),
         dead_letters: Selection::default(),
         objective: Default::default(),
+        failover_rule: None,
     }
 }
 

@@ -5,11 +5,12 @@ pub mod drift;
 pub mod drills;
 pub mod exposure;
 pub(crate) mod failover;
+pub(crate) mod failover_rule;
 pub mod groups;
 mod majority;
 pub mod metrics;
 pub mod monitor;
-mod objective;
+pub(crate) mod objective;
 pub mod operations;
 pub(crate) mod readiness;
 pub(crate) mod rights;
@@ -121,9 +122,10 @@ async fn change(
     let mut body: CreateLink = read_json(&request, payload).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
-    // A client that does not know of dead letters or objectives must not remove them.
+    // A client that does not know of dead letters, objectives or failover rules must not remove them.
     body.dead_letters = body.dead_letters.or_else(|| CreateLink::from(&link.spec).dead_letters);
     body.objective = body.objective.or_else(|| CreateLink::from(&link.spec).objective);
+    body.failover_rule = body.failover_rule.or_else(|| CreateLink::from(&link.spec).failover_rule);
     let spec = validate::link(&body, &view, clock::now()).map_err(Error::Invalid)?;
     if spec.name != link.spec.name || !link.spec.can_change_to(&spec) {
         return Err(Error::Refused(Refusal::LinkFixedAtCreation(link.spec.name.clone())));

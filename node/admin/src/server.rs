@@ -163,6 +163,10 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
                 let site = site.clone();
                 move || links::monitor::keep_checking(site.clone())
             });
+            tasks.keep(table::FAILOVER_RULES, {
+                let site = site.clone();
+                move || links::failover_rule::keep_watching(site.clone())
+            });
             let factory = move || {
                 App::new()
                     .configure(|config| routes(config, &site))

@@ -18,7 +18,7 @@ use causeway_bus::Buses;
 use causeway_cluster::Backup;
 use causeway_core::audit::Request;
 use causeway_core::command::{AUDITED_SINCE, Command};
-use causeway_core::ids::{NodeId, StreamId, Timestamp};
+use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::node::MemberRole;
 use causeway_core::outcome::{Outcome, Refusal};
@@ -185,6 +185,8 @@ pub(super) struct AppState {
     pub(super) large_bodies: tokio::sync::Semaphore,
     pub(super) history: Mutex<History>,
     pub(super) exposures: Mutex<Exposures>,
+    /// Reason why a link whose primary is silent does not fail over by its rule.
+    pub(super) rule_obstacles: Mutex<BTreeMap<LinkId, String>>,
     /// Snapshots for clients of `/v1/watch`.
     pub(super) looks: Arc<Snapshots>,
     /// Limits the number of concurrent tests and plans that connect to instances.
@@ -219,6 +221,7 @@ impl AppState {
             large_bodies: tokio::sync::Semaphore::new(MAXIMUM_LARGE_BODIES),
             history: Mutex::default(),
             exposures: Mutex::default(),
+            rule_obstacles: Mutex::default(),
             looks: Arc::default(),
             probes: tokio::sync::Semaphore::new(MAXIMUM_PROBES),
             sign_ons: tokio::sync::Semaphore::new(MAXIMUM_SIGN_ONS),

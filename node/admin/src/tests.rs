@@ -162,7 +162,7 @@ fn leader() -> NodeReport {
     let figures =
         NodeFigures { leads: true, term: 1, lease: lease.0, lease_seconds: lease.1, ..NodeFigures::default() };
     let known = LeaderKnowledge { liveness: Some(NodeLiveness::Up), behind_entries: Some(0) };
-    NodeReport { figures, known: BTreeMap::from([(NodeId(1), known)]) }
+    NodeReport { figures, known: BTreeMap::from([(NodeId(1), known)]), ..NodeReport::default() }
 }
 
 /// Complete context of the API, in memory and in a temporary directory.

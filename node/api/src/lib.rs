@@ -24,6 +24,7 @@ pub mod drift;
 pub mod drill;
 pub mod error;
 pub mod error_pages;
+pub mod failover_rule;
 pub mod failure;
 pub mod instance;
 pub mod instance_kind;

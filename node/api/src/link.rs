@@ -1,5 +1,7 @@
 //! Links: created, planned, shown.
 
+mod findings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -9,10 +11,12 @@ use causeway_core::name::Name;
 use causeway_core::rules::{BodyFormat, Rules, TransformRules};
 use causeway_core::run_state::RunState;
 use causeway_core::stream::{DesiredState, FilterAt};
-use causeway_core::topic::{QueueId, StartPosition};
+use causeway_core::topic::StartPosition;
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::findings::{Divergence, DivergentQueue, GroupList, GroupView};
 use crate::about::AboutSettings;
+use crate::failover_rule::FailoverRuleSettings;
 use crate::objective::ObjectiveSettings;
 use crate::operation::OperationView;
 use crate::status::ConditionView;
@@ -63,6 +67,10 @@ pub struct CreateLink {
     /// Its RPO and RTO. Left out: none of a new link, and that of before of a changed one; `null` or `{}` for none.
     #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
     pub objective: Option<ObjectiveSettings>,
+    /// When it fails over by itself. Left out: never for a new link, and as before for a changed one; `null` or `{}`
+    /// for never.
+    #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
+    pub failover_rule: Option<FailoverRuleSettings>,
 }
 
 fn earliest() -> StartPosition {
@@ -190,6 +198,7 @@ impl From<&LinkSpec> for CreateLink {
             policies: spec.policies.iter().map(PolicySettings::from).collect(),
             about: (&*spec.about).into(),
             objective: ObjectiveSettings::of(spec.objective),
+            failover_rule: spec.failover_rule.map(Into::into),
         }
     }
 }
@@ -214,6 +223,7 @@ impl CreateLink {
             about: Arc::new(about.into()),
             dead_letters: dead_letters.map(Selection::from).unwrap_or_default(),
             objective: self.objective.unwrap_or_default().into(),
+            failover_rule: self.failover_rule.and_then(FailoverRuleSettings::into_rule),
         }
     }
 }
@@ -256,6 +266,9 @@ pub struct LinkView {
     /// Its RPO and RTO, if it has an objective.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objective: Option<ObjectiveSettings>,
+    /// When it fails over by itself, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover_rule: Option<FailoverRuleSettings>,
     /// Desired state: `running` or `paused`.
     pub desired: DesiredState,
     /// Its state: the worst of its streams that should run.
@@ -353,6 +366,7 @@ impl LinkView {
             policies: self.policies,
             about: self.about,
             objective: self.objective,
+            failover_rule: self.failover_rule,
         }
     }
 
@@ -376,6 +390,7 @@ impl LinkView {
             policies,
             about,
             objective: ObjectiveSettings::of(link.spec.objective),
+            failover_rule: link.spec.failover_rule.map(Into::into),
             desired: link.desired,
             condition,
             primary: link.primary.clone(),
@@ -418,73 +433,6 @@ pub struct PlannedTopic {
     pub topic: String,
     /// Its name at the other instance.
     pub target_topic: String,
-}
-
-/// The consumer groups of a link, as `GET /v1/links/NAME/groups` shows them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct GroupList {
-    /// The groups, in the order of their names.
-    pub items: Vec<GroupView>,
-    /// Always none: nothing follows.
-    pub next: Option<String>,
-    /// Brokers and instances that did not answer, with the reason. Offsets that only they have are unknown.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missing: Vec<String>,
-}
-
-/// A consumer group of a link, as `GET /v1/links/NAME/groups` shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct GroupView {
-    /// Its name, at both instances.
-    pub name: String,
-    /// Instance at which it is consumed: its progress is kept at the target only where that is the source. None where
-    /// no check has reported yet.
-    pub home: Option<Name>,
-    /// In how many queues of the target it has a place.
-    pub queues: usize,
-    /// Messages that would be consumed again at most if its consumers went on at the target now, beside what they did
-    /// not commit; none where its place is not known there.
-    pub repeated_messages: Option<u64>,
-    /// Why it is not replicated, or only in part.
-    pub why: Option<String>,
-    /// Why it is kept in front of what it has committed, though nothing is wrong: its consumers popped messages and
-    /// have not acknowledged them. Reported by the node that syncs it.
-    #[serde(default)]
-    pub held_back: Option<String>,
-}
-
-/// Messages that only one instance of a link has since a failover, as `GET /v1/links/NAME/divergence` shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Divergence {
-    /// The instance that has it: the one that does not take producers.
-    pub instance: Name,
-    /// Each of its queues that has something.
-    pub queues: Vec<DivergentQueue>,
-    /// True if there is more behind that: so much is looked at in one go.
-    pub has_more: bool,
-}
-
-/// Messages of a queue that were not copied from it, and did not come from the other instance either.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct DivergentQueue {
-    /// The stream that would copy them.
-    pub stream: Name,
-    /// Their queue.
-    pub queue: QueueId,
-    /// Their number.
-    pub messages: usize,
-    /// The offset from which on nothing was copied.
-    pub from: i64,
-    /// The offset behind the last of them.
-    pub to: i64,
-    /// When the first of them was stored, by the broker's clock.
-    pub oldest: Timestamp,
-    /// When the last of them was.
-    pub newest: Timestamp,
 }
 
 /// Query of `DELETE /v1/links/NAME`.

@@ -31,7 +31,9 @@ impl From<ObjectiveSettings> for Objective {
     }
 }
 
-/// Reads an objective that a change can remove: `null` is no objective, and differs from one that is left out.
-pub(crate) fn removable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<ObjectiveSettings>, D::Error> {
-    Option::deserialize(deserializer).map(|objective| Some(objective.unwrap_or_default()))
+/// Reads settings that a change can remove: `null` stands for empty ones, and differs from leaving them out.
+pub(crate) fn removable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    Option::<T>::deserialize(deserializer).map(|settings| Some(settings.unwrap_or_default()))
 }

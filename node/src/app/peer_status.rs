@@ -1,7 +1,7 @@
 //! Polls the status of other nodes and their partitions, so that every node can show the whole cluster.
 //!
 //! Every node polls each other one once a second, independently of the rest. The last reply is shown until it is too
-//! old. No decision depends on it.
+//! old. Only failover rules depend on it.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -54,7 +54,7 @@ impl Reporter {
             authorities_expire_at: expiry.map(|expiry| timestamp(expiry.authorities)),
             tasks: self.tasks.figures(),
         };
-        NodeReport { figures, known: self.known(&status) }
+        NodeReport { figures, known: self.known(&status), ..NodeReport::default() }
     }
 
     /// Liveness and lag of all nodes. Only a leader knows them; empty on other nodes.

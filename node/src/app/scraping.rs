@@ -47,7 +47,7 @@ impl Scraper {
     pub(super) fn collect(&self, page: &mut dyn Series, options: ScrapeOptions) {
         let reporter = &self.reporter;
         let (view, raft) = (reporter.group.view(), reporter.group.status());
-        let NodeReport { figures, known } = reporter.report();
+        let NodeReport { figures, known, .. } = reporter.report();
         let connected = reporter.connected();
         let member = Membership {
             me: reporter.group.me(),

@@ -308,6 +308,8 @@ fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
         wanted.dead_letters = declared(wanted.dead_letters, letters, SelectionSettings::NOTHING);
         let objective = now.and_then(|(_, now)| now.objective.as_ref());
         wanted.objective = declared(wanted.objective, objective, Default::default());
+        let rule = now.and_then(|(_, now)| now.failover_rule.as_ref());
+        wanted.failover_rule = declared(wanted.failover_rule, rule, Default::default());
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
     }
     for mut wanted in sites {

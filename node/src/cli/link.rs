@@ -113,6 +113,7 @@ fn create(session: &mut Session, arguments: CreateLinkArguments) -> Result<Exit,
         policies: Vec::new(),
         about: AboutSettings::default(),
         objective: None,
+        failover_rule: None,
     };
     put_into(selection, &mut body)?;
     let answer = session.api.post(&format!("/v1/links{}", query(change.dry_run)), Some(&body));
@@ -146,6 +147,8 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
         policies,
         rpo_seconds,
         rto_seconds,
+        fail_over_after,
+        maximum_loss,
         description,
     } = selection;
     link.delayed = delayed || (link.delayed && !no_delayed);
@@ -178,6 +181,14 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
     }
     if let Some(chosen) = rto_seconds {
         link.objective.get_or_insert_default().rto_seconds = chosen.0;
+    }
+    match fail_over_after.map(|chosen| chosen.0) {
+        Some(None) => link.failover_rule = Some(Default::default()),
+        Some(seconds) => link.failover_rule.get_or_insert_default().after_seconds = seconds,
+        None => {}
+    }
+    if maximum_loss.is_some() {
+        link.failover_rule.get_or_insert_default().maximum_loss_seconds = maximum_loss;
     }
     if let Some(description) = description {
         link.about.description = description;
@@ -403,6 +414,10 @@ fn details(link: &LinkView) -> Vec<(&'static str, String)> {
         let parts = [("RPO", objective.rpo_seconds), ("RTO", objective.rto_seconds)].into_iter();
         let parts = parts.filter_map(|(what, limit)| Some(format!("{what} {}", seconds(f64::from(limit?)))));
         rows.push(("objective", parts.collect::<Vec<_>>().join(", ")));
+    }
+    if let Some(rule) = link.failover_rule.and_then(|rule| rule.into_rule()) {
+        let (after, loss) = (seconds(rule.after_seconds.into()), seconds(rule.maximum_loss_seconds.into()));
+        rows.push(("failover", format!("by itself after {after}, if at most {loss} are lost")));
     }
     rows.push(("start", start_text(link.start)));
     rows.extend(link.policies.iter().map(|policy| ("policy", format!("for {}", joined(&policy.topics)))));

@@ -57,6 +57,8 @@ const OPTIONS: &[(&[&str], &str)] = &[
     // Links.
     (&["objective.rpo_seconds"], "--rpo-seconds"),
     (&["objective.rto_seconds"], "--rto-seconds"),
+    (&["failover_rule", "failover_rule.after_seconds"], "--fail-over-after"),
+    (&["failover_rule.maximum_loss_seconds"], "--maximum-loss"),
     // Users.
     (&["streams"], "--streams"),
     (&["topics"], "--topics"),

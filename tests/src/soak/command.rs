@@ -16,8 +16,8 @@ use super::promotion::{Arrivals, PromotionPlan, PromotionReport};
 use super::rotation::RotationPlan;
 use super::slave_reads::{ColdReport, SlaveReadsPlan, TakeoverReport};
 use super::{
-    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, links, masters, promotion, rotation, shapes,
-    slave_reads, sql92,
+    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, links, masters, promotion, rotation,
+    shapes, slave_reads, sql92,
 };
 use crate::brokers::Version;
 use crate::product;

@@ -92,6 +92,7 @@ pub fn with_a_link() -> State {
         about: Arc::default(),
         dead_letters: Selection::default(),
         objective: Default::default(),
+        failover_rule: None,
     };
     replica.apply(Command::put_link(spec, None));
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "refunds".to_owned() };

@@ -4,6 +4,7 @@ mod access_control;
 mod delayed;
 mod drift;
 mod drills;
+mod failover_rule;
 mod follow;
 mod groups;
 mod lost_region;

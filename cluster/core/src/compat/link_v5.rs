@@ -1,4 +1,4 @@
-//! Form of a link in version 5, without dead-letter topics and objective.
+//! Form of a link in version 5, without dead-letter topics, objective and failover rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,6 +65,7 @@ impl From<LinkSpecV5> for LinkSpec {
             about,
             dead_letters,
             objective: Objective::default(),
+            failover_rule: None,
         }
     }
 }
@@ -87,20 +88,22 @@ impl LinkSpec {
             about,
             dead_letters,
             objective,
+            failover_rule,
         } = self.clone();
-        (dead_letters == Selection::default() && objective == Objective::default()).then_some(LinkSpecV5 {
-            name,
-            source,
-            target,
-            direction,
-            topics,
-            delayed,
-            groups,
-            mapping,
-            start,
-            policies,
-            about,
-        })
+        (dead_letters == Selection::default() && objective == Objective::default() && failover_rule.is_none())
+            .then_some(LinkSpecV5 {
+                name,
+                source,
+                target,
+                direction,
+                topics,
+                delayed,
+                groups,
+                mapping,
+                start,
+                policies,
+                about,
+            })
     }
 }
 

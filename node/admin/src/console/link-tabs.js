@@ -40,6 +40,7 @@ const SUBJECTS = {
   decision: t("Nodes"),
   rehearsal: t("Drill"),
   objective: t("Objective"),
+  rule: t("Failover rule"),
 };
 
 // A part that is too costly to poll: it asks when it is opened, after a change, and on request.

@@ -34,7 +34,7 @@ pub(super) struct Findings {
     lag_messages: Option<u64>,
     /// Brokers of the primary that do not respond; none if no broker does.
     silent_at_primary: Option<BTreeSet<String>>,
-    silent_at_standby: BTreeSet<String>,
+    pub(super) silent_at_standby: BTreeSet<String>,
     /// True if the standby may have messages of its own that the link does not copy back yet.
     was_open: bool,
 }
@@ -57,10 +57,7 @@ pub(super) async fn failover(site: Data<AppState>, who: Identity, request: HttpR
     if let Some(message) = findings.objection(link).filter(|_| !force) {
         return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
     }
-    if let Some(copy_back) = findings.copy_back(&view, link) {
-        site.change(&who, copy_back).await?;
-    }
-    begin(&site, &who, link, (OperationKind::Failover, &to), (0, findings.lost_seconds), BTreeSet::new()).await
+    findings.commit(&site, &who, (&view, link)).await
 }
 
 /// Advice for a failover that cannot be committed.
@@ -118,6 +115,14 @@ impl Findings {
         let (lost_seconds, lag_messages) = loss(context, view, link, &streams);
         let (silent_at_primary, silent_at_standby) = (at_primary.ok(), at_standby?);
         Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, was_open })
+    }
+
+    /// Starts the failover.
+    pub(super) async fn commit(&self, site: &AppState, who: &Identity, (view, link): (&State, &Link)) -> Answer {
+        if let Some(copy_back) = self.copy_back(view, link) {
+            site.change(who, copy_back).await?;
+        }
+        begin(site, who, link, (OperationKind::Failover, link.standby()), (0, self.lost_seconds), BTreeSet::new()).await
     }
 
     /// Reason to fail over only with `force`.

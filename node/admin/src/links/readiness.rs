@@ -32,7 +32,7 @@ use crate::http::identity::Identity;
 use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::groups::groups;
-use crate::links::{figures, find, findings, majority, monitor, objective, surveys};
+use crate::links::{failover_rule, figures, find, findings, majority, monitor, objective, surveys};
 use crate::state::AppState;
 
 /// Maximum age of the last rehearsal, in days.
@@ -82,6 +82,7 @@ pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &
         rehearsal(&whole.audit, link, now),
     ];
     checks.extend(objective::check(link, &streams, rto_seconds, now));
+    checks.extend(failover_rule::check(site, view, link));
     let readiness = Readiness {
         link: link.spec.name.clone(),
         at: now,

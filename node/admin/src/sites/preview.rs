@@ -45,7 +45,8 @@ impl Findings {
     ) -> Result<Self, Error> {
         let (context, _permit) = (&app.context, app.probe_permit()?);
         let instances: BTreeSet<&Name> = moves.iter().flat_map(|(link, _)| [&link.primary, link.standby()]).collect();
-        let probes = instances.into_iter().map(|name| async move { Some((name, answering_brokers(context, name).await.ok()?)) });
+        let probes =
+            instances.into_iter().map(|name| async move { Some((name, answering_brokers(context, name).await.ok()?)) });
         let answering: BTreeMap<&Name, _> = join_all(probes).await.into_iter().flatten().collect();
         let fails_over = |(link, to): &&(&Link, &Name)| {
             kind == OperationKind::Failover && link.primary != **to && answering.contains_key(to)
@@ -70,7 +71,11 @@ impl Findings {
                     Err(Obstacle::NoAnswer((*to).clone()))
                 }
                 Ok(MoveAction::Begin) if kind == OperationKind::Failover => {
-                    findings.alive.extend(answering.get(from).map(|brokers| objection(from, &brokers_without(brokers, (view, link), from))));
+                    findings.alive.extend(
+                        answering
+                            .get(from)
+                            .map(|brokers| objection(from, &brokers_without(brokers, (view, link), from))),
+                    );
                     lost_seconds = loss(context, view, link, &streams).0;
                     why = silent(to).map(|silent| {
                         format!("{to} would be opened to producers, but {silent} only when it answers again")

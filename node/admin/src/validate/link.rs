@@ -4,6 +4,7 @@ use std::sync::Arc;
 use causeway_api::link::{CreateLink, PolicySettings};
 use causeway_api::objective::ObjectiveSettings;
 use causeway_core::error_code::ErrorCode;
+use causeway_core::failover_rule::{AFTER_SECONDS, LOSS_SECONDS};
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, LinkSpec, MAXIMUM_LINK_ENTRIES, StreamOptions, TopicPolicy};
 use causeway_core::name::Name;
@@ -57,6 +58,7 @@ pub fn link(request: &CreateLink, view: &State, now: Timestamp) -> Result<LinkSp
     let policies = policies.map(|(position, asked)| policy(&mut faults, view, position, asked)).collect();
     about(&mut faults, &request.about);
     objective(&mut faults, request.objective.unwrap_or_default());
+    failover_rule(&mut faults, request);
     let ends = source.zip(target).map(|(source, target)| [source, target]);
     let spec = name.zip(ends).map(|(name, ends)| request.clone().into_spec(name, ends, policies));
     faults.end(spec)
@@ -79,6 +81,26 @@ fn objective(faults: &mut Faults, ObjectiveSettings { rpo_seconds, rto_seconds }
     for (field, seconds) in [("objective.rpo_seconds", rpo_seconds), ("objective.rto_seconds", rto_seconds)] {
         if seconds.is_some_and(|seconds| !(1..=MAXIMUM_OBJECTIVE_SECONDS).contains(&seconds)) {
             let message = format!("an objective is between 1 and {MAXIMUM_OBJECTIVE_SECONDS} seconds");
+            faults.add(ErrorCode::InvalidRequest, field, message);
+        }
+    }
+}
+
+fn failover_rule(faults: &mut Faults, request: &CreateLink) {
+    let Some(rule) = request.failover_rule.filter(|rule| *rule != Default::default()) else { return };
+    if request.direction == Direction::TwoWay {
+        faults.add(
+            ErrorCode::InvalidRequest,
+            "failover_rule",
+            "both instances take producers: there is nothing to switch",
+        );
+    }
+    for (field, seconds, range) in [
+        ("failover_rule.after_seconds", rule.after_seconds, AFTER_SECONDS),
+        ("failover_rule.maximum_loss_seconds", rule.maximum_loss_seconds, LOSS_SECONDS),
+    ] {
+        if seconds.is_none_or(|seconds| !range.contains(&seconds)) {
+            let message = format!("a failover rule needs {} to {} seconds here", range.start(), range.end());
             faults.add(ErrorCode::InvalidRequest, field, message);
         }
     }

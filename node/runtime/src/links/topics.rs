@@ -208,6 +208,7 @@ pub(crate) mod tests {
             about: Arc::default(),
             dead_letters: Selection::default(),
             objective: Default::default(),
+            failover_rule: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Status reports of the nodes, and the leader's knowledge about all of them, for users and metrics.
 //!
-//! A node measures its own values on every request, and keeps the last report of each other node. No decision is based
-//! on them.
+//! A node measures its own values on every request, and keeps the last report of each other node. Only failover rules
+//! base a decision on them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,6 +9,7 @@ use std::sync::{PoisonError, RwLock};
 
 use causeway_api::node_figures::{NodeFigures, NodeLiveness};
 use causeway_core::ids::NodeId;
+use causeway_core::name::Name;
 use serde::{Deserialize, Serialize};
 
 /// The leader's knowledge about a node.
@@ -27,7 +28,20 @@ pub struct NodeReport {
     pub figures: NodeFigures,
     /// The leader's knowledge about every node. Empty on other nodes.
     pub known: BTreeMap<NodeId, LeaderKnowledge>,
+    pub observations: Observations,
 }
+
+/// Whether an instance answers a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Observation {
+    Answers,
+    /// No broker has answered for this many seconds.
+    Silent(u64),
+}
+
+/// Observations of the instances of links with a failover rule.
+pub type Observations = BTreeMap<Name, Observation>;
 
 /// Creates the report of this node.
 pub type Measure = Box<dyn Fn() -> NodeReport + Send + Sync>;
@@ -35,6 +49,7 @@ pub type Measure = Box<dyn Fn() -> NodeReport + Send + Sync>;
 pub struct NodeBoard {
     me: NodeId,
     measure: Measure,
+    observations: RwLock<Observations>,
     reported: RwLock<BTreeMap<NodeId, NodeReport>>,
 }
 
@@ -42,12 +57,18 @@ impl NodeBoard {
     /// Starts with this node only. `measure` is called for each report and must not block.
     #[must_use]
     pub fn new(me: NodeId, measure: Measure) -> Self {
-        Self { me, measure, reported: RwLock::default() }
+        Self { me, measure, observations: RwLock::default(), reported: RwLock::default() }
     }
 
     #[must_use]
     pub fn own(&self) -> NodeReport {
-        (self.measure)()
+        let observations = self.observations.read().unwrap_or_else(PoisonError::into_inner).clone();
+        NodeReport { observations, ..(self.measure)() }
+    }
+
+    /// Sets what this node has observed.
+    pub fn observe(&self, observations: Observations) {
+        *self.observations.write().unwrap_or_else(PoisonError::into_inner) = observations;
     }
 
     /// Sets the last report of another node; none if it has been silent for too long.
@@ -95,7 +116,7 @@ mod tests {
     fn report(leads: bool, term: u64, liveness: NodeLiveness) -> NodeReport {
         let known = LeaderKnowledge { liveness: Some(liveness), behind_entries: Some(0) };
         let known = if leads { BTreeMap::from([(NodeId(3), known)]) } else { BTreeMap::new() };
-        NodeReport { figures: NodeFigures { leads, term, ..NodeFigures::default() }, known }
+        NodeReport { figures: NodeFigures { leads, term, ..NodeFigures::default() }, known, ..NodeReport::default() }
     }
 
     #[test]

@@ -58,6 +58,10 @@ pub const KEY_ROTATION: Restarted =
 pub const LINK_MONITOR: Restarted =
     Restarted { name: "link_monitor", effect: "the readiness of links is missing in the metrics" };
 
+/// Observes the instances of links with a failover rule, and applies the rules.
+pub const FAILOVER_RULES: Restarted =
+    Restarted { name: "failover_rules", effect: "links do not fail over by themselves" };
+
 /// Reports the loads of partitions to the leader.
 pub const LOAD_REPORTS: Restarted =
     Restarted { name: "load_reports", effect: "the leader spreads queues without knowing their load here" };

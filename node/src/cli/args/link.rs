@@ -320,6 +320,12 @@ pub struct SelectionOptions {
     /// Objective for the time from a failover until the standby takes producers; none removes it
     #[arg(long, value_name = "SECONDS", value_parser = parse::seconds_or_none)]
     pub rto_seconds: Option<Chosen<u32>>,
+    /// Fail over without an operator when the primary has not answered for this long; none turns that off
+    #[arg(long, value_name = "SECONDS", value_parser = parse::seconds_or_none)]
+    pub fail_over_after: Option<Chosen<u32>>,
+    /// With --fail-over-after: only if copying was at most this far behind
+    #[arg(long, value_name = "SECONDS")]
+    pub maximum_loss: Option<u32>,
     /// Description of the link
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,

@@ -1,0 +1,73 @@
+//! What a link finds at its instances: consumer groups, and messages that only one of them has.
+
+use causeway_core::ids::Timestamp;
+use causeway_core::name::Name;
+use causeway_core::topic::QueueId;
+use serde::{Deserialize, Serialize};
+
+/// The consumer groups of a link, as `GET /v1/links/NAME/groups` shows them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GroupList {
+    /// The groups, in the order of their names.
+    pub items: Vec<GroupView>,
+    /// Always none: nothing follows.
+    pub next: Option<String>,
+    /// Brokers and instances that did not answer, with the reason. Offsets that only they have are unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+}
+
+/// A consumer group of a link, as `GET /v1/links/NAME/groups` shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GroupView {
+    /// Its name, at both instances.
+    pub name: String,
+    /// Instance at which it is consumed: its progress is kept at the target only where that is the source. None where
+    /// no check has reported yet.
+    pub home: Option<Name>,
+    /// In how many queues of the target it has a place.
+    pub queues: usize,
+    /// Messages that would be consumed again at most if its consumers went on at the target now, beside what they did
+    /// not commit; none where its place is not known there.
+    pub repeated_messages: Option<u64>,
+    /// Why it is not replicated, or only in part.
+    pub why: Option<String>,
+    /// Why it is kept in front of what it has committed, though nothing is wrong: its consumers popped messages and
+    /// have not acknowledged them. Reported by the node that syncs it.
+    #[serde(default)]
+    pub held_back: Option<String>,
+}
+
+/// Messages that only one instance of a link has since a failover, as `GET /v1/links/NAME/divergence` shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Divergence {
+    /// The instance that has it: the one that does not take producers.
+    pub instance: Name,
+    /// Each of its queues that has something.
+    pub queues: Vec<DivergentQueue>,
+    /// True if there is more behind that: so much is looked at in one go.
+    pub has_more: bool,
+}
+
+/// Messages of a queue that were not copied from it, and did not come from the other instance either.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DivergentQueue {
+    /// The stream that would copy them.
+    pub stream: Name,
+    /// Their queue.
+    pub queue: QueueId,
+    /// Their number.
+    pub messages: usize,
+    /// The offset from which on nothing was copied.
+    pub from: i64,
+    /// The offset behind the last of them.
+    pub to: i64,
+    /// When the first of them was stored, by the broker's clock.
+    pub oldest: Timestamp,
+    /// When the last of them was.
+    pub newest: Timestamp,
+}
