@@ -51,10 +51,10 @@ pub enum Error {
     /// Another member's message was rejected.
     #[error(transparent)]
     Message(#[from] MessageFault),
-    /// A node of the cluster does not support the command yet. Nothing was changed. Upgrade all nodes.
+    /// The cluster does not use the version of the command yet. Nothing was changed. Finish the upgrade.
     #[error(
         "the command requires version {needed} of the command set, but the cluster has {cluster_version}: upgrade all \
-         nodes"
+         nodes, then run `causeway cluster finish-upgrade`"
     )]
     TooNew {
         /// Version that introduced the command.

@@ -178,6 +178,10 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
             let before = view.nodes.get(node).map(|node| json!({ "role": node.role }));
             AuditedChange::new("node.role", of_node(view, *node), before.unwrap_or_default(), json!({ "role": role }))
         }
+        Command::RaiseVersion { to } => {
+            let [before, after] = [view.cluster_version, *to].map(|version| json!({ "command_version": version }));
+            AuditedChange::new("cluster.finish_upgrade", "", before, after)
+        }
         Command::SetDraining { node, draining } => {
             let before = view.nodes.get(node).map(|node| json!({ "draining": node.draining }));
             AuditedChange::new(
@@ -262,7 +266,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         | Command::PutToken { .. }
         | Command::StartNode { .. }
         | Command::AdmitNode { .. }
-        | Command::RaiseVersion { .. }
         | Command::Move { .. }
         | Command::Release { .. }
         | Command::LeaveNode { .. }

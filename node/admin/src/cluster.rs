@@ -1,8 +1,9 @@
-//! Resources of the cluster: nodes, sealing key, status.
+//! Resources of the cluster: nodes, sealing key, status, upgrade.
 
 pub(crate) mod key_rotation;
 pub mod node_changes;
 pub mod nodes;
 pub mod status;
+pub(crate) mod upgrade;
 #[cfg(feature = "next-commands")]
 pub(crate) mod upgrade_test;

@@ -246,6 +246,8 @@ fn cluster(book: &mut Book) {
     book.add("POST /v1/cluster/join-tokens", parts, 201, answers);
     let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, ChangePlan));
     book.add("POST /v1/cluster/sealing-key:rotate", query, 200, answers);
+    let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, ChangePlan));
+    book.add("POST /v1/cluster/upgrade:finish", query, 200, answers);
     let answers = answers!(book, List<MoveView>);
     book.add("GET /v1/cluster/moves", none(), 200, answers);
     let query = book.query::<BackupQuery>();

@@ -36,6 +36,7 @@ const REQUESTS: &[(&str, &str)] = &[
     ("POST /v1/cluster/leader", "nnn"),
     ("GET /v1/cluster/moves", "ooo"),
     ("POST /v1/cluster/sealing-key:rotate", "nnn"),
+    ("POST /v1/cluster/upgrade:finish", "nnn"),
     ("GET /v1/identity", "ooo"),
     ("POST /v1/identity:assume", "ooo"),
     ("GET /v1/instances", "ooo"),

@@ -29,7 +29,7 @@ use causeway_runtime::status::survey::survey;
 use causeway_runtime::tasks::{Tasks, table};
 use rustix::net::sockopt::set_tcp_user_timeout;
 
-use crate::cluster::{key_rotation, nodes, status};
+use crate::cluster::{key_rotation, nodes, status, upgrade};
 use crate::eventbridge::older_sdk;
 use crate::http::answer::{Answer, Error as Refused};
 use crate::http::tls::Certificate;
@@ -230,6 +230,7 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         .configure(networks::routes)
         .configure(nodes::routes)
         .configure(key_rotation::routes)
+        .configure(upgrade::routes)
         .configure(links::routes)
         .configure(drift::routes)
         .configure(groups::routes)

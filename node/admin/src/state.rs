@@ -18,10 +18,11 @@ use causeway_bus::Buses;
 use causeway_cluster::Backup;
 use causeway_core::audit::Request;
 use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{NodeId, StreamId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::node::MemberRole;
-use causeway_core::outcome::{Outcome, Refusal};
+use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
 use causeway_runtime::connections::ClientPool;
@@ -188,12 +189,6 @@ pub(super) struct AppState {
 /// Timeout for committing a change.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum time that a change waits for the command version that it needs.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Interval between checks of the command version.
-const VERSION_PAUSE: Duration = Duration::from_millis(20);
-
 /// Number of concurrent tests and plans that connect to instances. Further ones are rejected and can be retried.
 const MAXIMUM_PROBES: usize = 4;
 const MAXIMUM_LARGE_BODIES: usize = 16;
@@ -227,9 +222,9 @@ impl AppState {
         (!has_ended).then_some(who)
     }
 
-    /// Rejects a command version that some node's build does not support.
+    /// Rejects a command version that the cluster does not use yet.
     pub(super) fn check_version(&self, needed: u16) -> Result<(), Error> {
-        held_back(&self.context.cluster.view(), needed).map_or(Ok(()), |refusal| Err(Error::Refused(refusal)))
+        expect_version(&self.context.cluster.view(), needed)
     }
 
     /// Proposes a user's change together with its audit record. Returns a refusal as an error.
@@ -254,16 +249,13 @@ impl AppState {
 
     async fn agree(&self, who: &Identity, command: Command, request: Request) -> Result<Outcome, Error> {
         self.check_version(command.since())?;
-        let view = self.context.cluster.view();
-        // While a node of an older build prevents audit records in the state, the only record is this node's log.
-        let command = match held_back(&view, AUDITED_SINCE) {
-            None => {
-                self.gate.note_change(who, request.text_bytes(), Instant::now());
-                Command::Audited { request, command: Box::new(command) }
-            }
-            Some(_) => command,
+        // While the cluster's version has no audit records in the state, the only record is this node's log.
+        let command = if self.context.cluster.view().cluster_version < AUDITED_SINCE {
+            command
+        } else {
+            self.gate.note_change(who, request.text_bytes(), Instant::now());
+            Command::Audited { request, command: Box::new(command) }
         };
-        self.wait_for_version(command.since()).await;
         let proposed = tokio::time::timeout(AGREEMENT_TIMEOUT, self.context.cluster.propose(command)).await;
         match proposed {
             Ok(Ok(Outcome::Refused(refusal))) => Err(Error::Refused(refusal)),
@@ -280,18 +272,6 @@ impl AppState {
         }
     }
 
-    /// Waits for a command version that every node supports but that is not committed yet, as in the first moments of a
-    /// cluster.
-    async fn wait_for_version(&self, needed: u16) {
-        let committed = async {
-            while self.context.cluster.view().cluster_version < needed {
-                tokio::time::sleep(VERSION_PAUSE).await;
-            }
-        };
-        // A command that is proposed too early is refused with a reason.
-        let _in_time = tokio::time::timeout(VERSION_TIMEOUT, committed).await;
-    }
-
     /// Reserves one of the [`MAXIMUM_PROBES`] slots for connecting to instances.
     pub(super) fn probe_permit(&self) -> Result<tokio::sync::SemaphorePermit<'_>, Error> {
         self.probes.try_acquire().map_err(|_| Error::Unavailable {
@@ -302,32 +282,23 @@ impl AppState {
     }
 }
 
-/// Refusal that names a node whose build is too old for a command version. None if the version is committed, or will be
-/// without further action.
-fn held_back(view: &State, needed: u16) -> Option<Refusal> {
-    let behind = view.nodes.values().find(|node| node.supports < needed && view.cluster_version < needed)?;
-    Some(Refusal::BuildTooOld { node: behind.name.clone(), knows: behind.supports, needed })
-}
-
-#[cfg(test)]
-mod tests {
-    use causeway_core::command::Command;
-    use causeway_core::outcome::Refusal;
-
-    use super::held_back;
-    use crate::state::Cluster as _;
-    use crate::tests::{Fixture, name};
-
-    #[test]
-    fn who_keeps_the_cluster_from_a_newer_command_is_named() {
-        let fixture = Fixture::with_two_streams();
-        let (id, name, region) = (causeway_core::ids::NodeId(1), name("node-1"), name("hohhot"));
-        fixture.cluster.apply(Command::NodeStarted { node: id, name: name.clone(), region });
-        let mut view = fixture.cluster.view().as_ref().clone();
-        view.cluster_version = 2;
-        assert_eq!(held_back(&view, 2), None);
-        assert_eq!(held_back(&view, 3), Some(Refusal::BuildTooOld { node: name, knows: 2, needed: 3 }));
-        view.cluster_version = 3;
-        assert_eq!(held_back(&view, 3), None);
+/// Rejects a version of the command set that the cluster does not use yet, and says what to do first.
+pub(crate) fn expect_version(view: &State, needed: u16) -> Result<(), Error> {
+    let used = view.cluster_version;
+    if needed <= used {
+        return Ok(());
     }
+    let behind = view.nodes.values().find(|node| node.supports < needed);
+    let message = match behind {
+        Some(node) => format!(
+            "this needs version {needed} of the command set, and node {} supports version {}: upgrade all nodes, then \
+             run `causeway cluster finish-upgrade`",
+            node.name, node.supports
+        ),
+        None => format!(
+            "this needs version {needed} of the command set, and the cluster still uses version {used}: run `causeway \
+             cluster finish-upgrade`"
+        ),
+    };
+    Err(Error::Node { code: ErrorCode::NodeTooOld, message })
 }

@@ -99,6 +99,21 @@ pub struct NodeList {
     /// Why the node that answers is no member of the cluster any more; none while nothing says so.
     #[serde(default)]
     pub removed: Option<String>,
+    /// The upgrade that is not finished; none if there is none.
+    #[serde(default)]
+    pub upgrade: Option<Upgrade>,
+}
+
+/// An upgrade that is not finished: every node can still go back to the previous version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Upgrade {
+    /// Version of the command set that the cluster uses.
+    pub from: u16,
+    /// Latest version that a node supports.
+    pub to: u16,
+    /// Nodes that do not support it yet.
+    pub waiting_for: Vec<Name>,
 }
 
 /// A member of the Raft group that is no node of the cluster.

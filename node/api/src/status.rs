@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::change::is_default;
 use crate::error::help;
-use crate::node::NodeView;
+use crate::node::{NodeView, Upgrade};
 
 /// Query of `GET /v1/status`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +55,9 @@ pub struct StatusAnswer {
     /// The nodes of the cluster, as `GET /v1/nodes` shows them.
     #[serde(default)]
     pub nodes: Vec<NodeView>,
+    /// The upgrade that is not finished; none if there is none.
+    #[serde(default)]
+    pub upgrade: Option<Upgrade>,
     /// Partitions that are on their way from one living node to another.
     #[serde(default)]
     pub moves: usize,

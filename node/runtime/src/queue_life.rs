@@ -156,6 +156,10 @@ pub async fn note<P: Proposer>(
     let changes: Vec<String> = queues.iter().map(|change| format!("{} {:?}", change.partition, change.phase)).collect();
     let command = Command::NoteQueues { queues };
     if command.since() > view.cluster_version {
+        tracing::warn!(
+            code = %ErrorCode::NodeTooOld, stream = %stream.spec.name, ?changes,
+            "source queues changed; they count as open until `causeway cluster finish-upgrade`"
+        );
         return Ok(());
     }
     tracing::info!(stream = %stream.spec.name, ?changes, "source queues changed");

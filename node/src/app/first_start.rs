@@ -9,7 +9,8 @@ use std::time::Duration;
 use causeway_admin::http::auth::{draw_token, token_hash};
 use causeway_cluster::Group;
 use causeway_core::command::{CURRENT_VERSION, Command};
-use causeway_core::ids::{ClusterId, InstanceIdentity};
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::{ClusterId, InstanceIdentity, NodeId};
 use causeway_core::name::Name;
 use causeway_core::node::NodeSpec;
 use causeway_core::outcome::{Outcome, Refusal};
@@ -32,9 +33,11 @@ const LONG: Duration = Duration::from_secs(10);
 /// Interval between retries.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Gives a new cluster its id.
+/// Gives a new cluster its id and the latest version of the command set. A cluster in which a node has started keeps
+/// its version, also if it was restored from a backup.
 pub(super) async fn found(cluster: &Group) -> Result<(), Error> {
-    if cluster.view().cluster.is_some() {
+    let is_new = || cluster.view().highest_node == NodeId::default();
+    if !is_new() {
         return Ok(());
     }
     let command = Command::Initialise { cluster: ClusterId(random()?) };
@@ -42,6 +45,11 @@ pub(super) async fn found(cluster: &Group) -> Result<(), Error> {
         Ok(_) => tracing::info!("a new cluster begins"),
         Err(Proposal::Refused(_, Refusal::AlreadyInitialised)) => {}
         Err(error) => return Err(error.into()),
+    }
+    // Only now is the whole log certain to be applied.
+    if is_new() {
+        let command = Command::RaiseVersion { to: CURRENT_VERSION };
+        agree(cluster, "initialise the cluster", command, Some(PROPOSAL_TIMEOUT)).await?;
     }
     Ok(())
 }
@@ -86,6 +94,15 @@ async fn register(cluster: &Group, instance: &InstanceConfig, time_limit: Option
     }
     let identity = instance.identity.map_or_else(|| random().map(InstanceIdentity), Ok)?;
     let command = Command::put_instance(instance.spec.clone(), identity, None);
+    // The node has to start, because an upgrade is finished through a running node.
+    if command.since() > cluster.view().cluster_version {
+        tracing::warn!(
+            code = %ErrorCode::NodeTooOld, instance = %name,
+            "instance not registered from the configuration: run `causeway cluster finish-upgrade`, then restart \
+             this node"
+        );
+        return Ok(());
+    }
     match agree(cluster, "register an instance", command, time_limit).await {
         Ok(_) => tracing::info!(instance = %name, "instance registered from the configuration"),
         Err(Proposal::Refused(_, Refusal::InstanceExists(_))) => {}

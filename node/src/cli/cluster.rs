@@ -17,7 +17,7 @@ use crate::cli::args::{ClusterCommand, Format, NodeChange};
 use crate::cli::backup::backup;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
-use crate::cli::nodes::{moves_table, on_their_way, partitions, removal, table, who_leads};
+use crate::cli::nodes::{moves_table, on_their_way, partitions, removal, table, unfinished, who_leads};
 use crate::cli::stream_text::{effects, query};
 
 /// Polling interval while a node is drained.
@@ -58,6 +58,11 @@ pub fn execute(session: &mut Session, command: ClusterCommand) -> Result<Exit, F
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
         }
+        ClusterCommand::FinishUpgrade(change) => {
+            let path = format!("/v1/cluster/upgrade:finish{}", query(change.dry_run));
+            let answer = session.api.post(&path, None::<&Value>)?;
+            effects(session, &answer)
+        }
         ClusterCommand::TransferLeader { to } => transfer_leader(session, to),
     }
 }
@@ -88,9 +93,10 @@ fn nodes(session: &mut Session) -> Result<Exit, Failure> {
     let answer = session.api.get("/v1/nodes")?;
     show(session, &answer)?;
     if session.format != Format::Json {
-        let NodeList { items: nodes, removed, .. } = session.api.read(&answer)?;
+        let NodeList { items: nodes, removed, upgrade, .. } = session.api.read(&answer)?;
         session.screen.line(format!("  {}", who_leads(&nodes)));
         removal(removed.as_deref()).iter().for_each(|line| session.screen.line(line));
+        upgrade.iter().for_each(|upgrade| session.screen.line(unfinished(upgrade)));
         if let Some(line) = on_their_way(nodes.iter().map(|node| node.leaving_partitions).sum()) {
             session.screen.line(format!("  {line}: causeway cluster moves"));
         }

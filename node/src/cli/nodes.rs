@@ -1,5 +1,6 @@
 //! Formats nodes as text: a table, a summary, and moving queues.
 
+use causeway_api::node::Upgrade;
 use causeway_api::node_figures::{LeaseState, NodeFigures, NodeLiveness};
 use causeway_api::{MoveView, NodeList, NodeView, StatusAnswer, StrangeMember};
 use causeway_cluster::REMOVED_MESSAGE;
@@ -200,6 +201,18 @@ pub fn removal(removed: Option<&str>) -> Vec<String> {
     let Some(why) = removed else { return Vec::new() };
     let sentences = REMOVED_MESSAGE.split_inclusive(". ").chain([why]);
     sentences.map(|sentence| format!("  {}", sentence.trim())).collect()
+}
+
+/// Message that an upgrade is not finished, with the next step.
+#[must_use]
+pub fn unfinished(upgrade: &Upgrade) -> String {
+    let old: Vec<&str> = upgrade.waiting_for.iter().map(|name| name.as_str()).collect();
+    let line = match old.as_slice() {
+        [] => "upgrade not finished, new features are off; to end the way back: causeway cluster finish-upgrade"
+            .to_owned(),
+        old => format!("upgrade not finished, new features are off; still to be upgraded: {}", old.join(", ")),
+    };
+    format!("  {line}")
 }
 
 /// Background tasks that have ended: true if the task is running again, and the message of its node.

@@ -76,7 +76,7 @@ fn listed() -> NodeList {
         behind_entries: Some(3),
         connection: Some("disconnected: closed".to_owned()),
     };
-    NodeList { items: sample(), next: None, strange_members: vec![gone], removed: None }
+    NodeList { items: sample(), next: None, strange_members: vec![gone], removed: None, upgrade: None }
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_background_task_that_ended_is_reported_with_the_status_and_below_its_node()
     assert_eq!(tasks(&nodes, false, 80), short);
     assert_eq!(tasks(&nodes, true, 80), [&["  1 of 1 background tasks run"][..], &short].concat());
     assert_eq!(tasks(&nodes[..1], false, 80), Vec::<String>::new());
-    let list = NodeList { items: nodes, next: None, strange_members: Vec::new(), removed: None };
+    let list = NodeList { items: nodes, next: None, strange_members: Vec::new(), removed: None, upgrade: None };
     let drawn = table(&list, true, Timestamp(0)).lines(300, false);
     assert!(drawn.iter().any(|line| line.trim() == note), "{drawn:?}");
 }

@@ -6,7 +6,7 @@ use causeway_core::format::{ago, bytes, grouped, or_unknown, rate, seconds_or_un
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::nodes::{about, removal, tasks};
+use crate::cli::nodes::{about, removal, tasks, unfinished};
 use crate::cli::stream_text::{behind, catch_up, catch_up_details, failed, lag, reason, shown};
 use crate::cli::table::{Cell, Column, Table, Tone};
 
@@ -28,6 +28,7 @@ pub fn once(session: &mut Session) -> Result<Exit, Failure> {
     for line in about(&status).into_iter().chain(removal(status.raft.removed.as_deref())) {
         session.screen.line(line);
     }
+    status.upgrade.iter().for_each(|upgrade| session.screen.line(unfinished(upgrade)));
     let wide = session.format == Format::Wide;
     for line in tasks(&status.nodes, wide, session.screen.width) {
         session.screen.line(line);

@@ -100,6 +100,7 @@ pub(crate) fn status_of(streams: Vec<StreamStatus>) -> StatusAnswer {
             ..RaftStatus::default()
         },
         nodes: Vec::new(),
+        upgrade: None,
         moves: 0,
         instances: Vec::new(),
         flows: Vec::new(),

@@ -1,7 +1,7 @@
-//! Three nodes are upgraded one after the other to a build with one more version of the command set. Until the last one
-//! is upgraded, nothing changes and a downgrade is possible; new commands are refused. No brokers are needed.
+//! Three nodes are upgraded one after the other to a build with one more version of the command set. Until the upgrade
+//! is finished, nothing changes and a downgrade is possible; new commands are refused. No brokers are needed.
 
-use causeway_tests::members::{Members, name};
+use causeway_tests::members::{Members, name, succeeded};
 use causeway_tests::product;
 use causeway_tests::scenario::build;
 use causeway_tests::scenario::node::{Node, NodeSettings};
@@ -12,6 +12,8 @@ const REGIONS: [&str; 3] = ["hohhot", "hohhot", "qingdao"];
 /// Version of the command set of each build.
 const OLD: u64 = 6;
 const NEW: u64 = 7;
+
+const FINISH: &str = "causeway cluster finish-upgrade";
 
 fn marks(node: &Node) -> (u64, u64) {
     let seen = node.get("/v1/marks");
@@ -53,13 +55,14 @@ fn lead(members: &Members, place: usize) {
 }
 
 #[test]
-fn a_newer_build_changes_nothing_until_every_node_has_it() {
+fn a_newer_build_changes_nothing_until_the_upgrade_is_finished() {
     let new = build::next();
     let folder = tempfile::tempdir().unwrap();
     let mut members = Members::found(folder.path(), &REGIONS, &NodeSettings::default());
     let old = product::binary();
     members.carry_on("all-old");
     have_builds(&members, [OLD; 3]);
+    assert_eq!(members.node(0).get("/v1/nodes")["upgrade"], Value::Null, "a new cluster has the latest version");
 
     replace(&mut members, 0, &new);
     members.carry_on("one-new");
@@ -90,10 +93,35 @@ fn a_newer_build_changes_nothing_until_every_node_has_it() {
     let why = refused["error"]["message"].as_str().unwrap_or_default();
     assert!(why.contains(&name(2)) && why.contains(&OLD.to_string()), "who holds it back is not named: {refused}");
     assert_eq!(marks(members.node(1)), (OLD, 0));
+    let nodes = succeeded(&members.node(0).command(&["cluster", "nodes"]));
+    assert!(nodes.contains(&format!("still to be upgraded: {}", name(2))), "{nodes}");
+    for place in [0, 2] {
+        assert_eq!(members.node(place).refused("/v1/cluster/upgrade:finish", &Value::Null), "CWY-0509");
+    }
 
     replace(&mut members, 2, &new);
     have_builds(&members, [NEW; 3]);
+    members.carry_on("all-new");
+    let refused = members.node(0).try_post("/v1/marks", &json!({})).unwrap();
+    assert!(refused.to_string().contains(FINISH), "the next step is not named: {refused}");
+    let status = succeeded(&members.node(0).command(&["status"]));
+    assert!(status.contains(FINISH), "{status}");
+    succeeded(&members.command(&["finish-upgrade", "--dry-run"], None));
+
+    // A downgrade is still possible after all nodes had the new build.
+    replace(&mut members, 1, &old);
+    members.carry_on("one-old-again");
+    replace(&mut members, 1, &new);
+    have_builds(&members, [NEW; 3]);
+    assert_eq!(marks(members.node(1)), (OLD, 0));
+
+    members.wait("the upgrade to be finished", |members| {
+        members.command(&["finish-upgrade"], None).status.success().then_some(())
+    });
     members.wait("the version to rise", |members| (marks(members.node(2)).0 == NEW).then_some(()));
+    assert_eq!(members.node(2).get("/v1/status")["upgrade"], Value::Null);
+    let trail = members.node(2).get("/v1/audit").to_string();
+    assert!(trail.contains("cluster.finish_upgrade"), "{trail}");
     members.node(2).post("/v1/marks", &json!({}));
     for place in 0..members.count() {
         members.wait("the mark to be everywhere", |members| (marks(members.node(place)) == (NEW, 1)).then_some(()));

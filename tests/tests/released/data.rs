@@ -11,7 +11,7 @@ use causeway_tests::scenario::node::{Node, NodeSettings};
 use causeway_tests::scenario::{Topic, copy_rules, judge, wait_caught_up};
 use serde_json::Value;
 
-use crate::{assert_none, metrics, path, released};
+use crate::{assert_none, metrics, path, released, way_back};
 
 /// Queues of each topic.
 const QUEUES: u32 = 2;
@@ -102,4 +102,5 @@ fn a_data_directory_opens_and_its_streams_go_on_where_they_stopped() {
     }
     let scrape = node.get("/metrics");
     assert_none(&metrics::missing(scrape.as_str().unwrap()), "series of the released build");
+    way_back::check(&mut node, folder.path());
 }

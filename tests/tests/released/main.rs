@@ -10,6 +10,7 @@ mod configuration;
 mod data;
 mod metrics;
 mod pages;
+mod way_back;
 
 use std::path::{Path, PathBuf};
 

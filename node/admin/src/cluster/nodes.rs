@@ -20,6 +20,7 @@ use causeway_replication::clock;
 use causeway_runtime::status::node::known;
 
 use crate::cluster::node_changes::{agree, nobody_takes, voters_without, would_be_refused};
+use crate::cluster::upgrade::unfinished;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::auth::{draw_token, token_hash};
 use crate::http::body::{read_json, read_query};
@@ -288,7 +289,7 @@ fn listed(context: &AdminContext) -> NodeList {
         })
     };
     let strange_members = members.into_iter().filter_map(strange).collect();
-    NodeList { items, next: None, strange_members, removed: raft.removed }
+    NodeList { items, next: None, strange_members, removed: raft.removed, upgrade: unfinished(&view) }
 }
 
 /// Number of partitions of a node.

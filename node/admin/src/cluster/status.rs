@@ -21,7 +21,7 @@ use causeway_runtime::status::survey::{deleting, severity, survey};
 use causeway_runtime::telemetry::ScrapeOptions;
 use serde::Deserialize;
 
-use crate::cluster::nodes;
+use crate::cluster::{nodes, upgrade};
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
@@ -96,6 +96,7 @@ fn answer(context: &AdminContext, view: &State, history: &History, query: Status
         node: node(context),
         raft: RaftStatus { nodes: view.nodes.len(), ..context.cluster.raft() },
         nodes: nodes::shown(context),
+        upgrade: upgrade::unfinished(view),
         moves: view.partitions.values().filter(|partition| partition.moving_to.is_some()).count(),
         instances: view
             .instances

@@ -95,6 +95,7 @@ const MATRIX: &[(&str, &str, &str)] = &[
     ("GET", "/v1/cluster/moves", "yyyyyy"),
     ("POST", "/v1/cluster/leader", "nnynnn"),
     ("POST", "/v1/cluster/sealing-key:rotate?dry_run=true", "nnynnn"),
+    ("POST", "/v1/cluster/upgrade:finish?dry_run=true", "nnynnn"),
     ("GET", "/v1/audit", "nnynnn"),
     ("GET", "/v1/users", "nnynnn"),
     ("POST", "/v1/users", "nnynnn"),

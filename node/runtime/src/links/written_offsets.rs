@@ -77,7 +77,7 @@ impl<'a> Changes<'a> {
         self.count = self.count.saturating_add(1);
     }
 
-    /// Commands that commit the changes. None until all nodes support them.
+    /// Commands that commit the changes. None until the cluster has their version.
     #[must_use]
     pub fn into_commands(self) -> Vec<Command> {
         let of_owner = |(owner, partitions): (_, BTreeMap<_, _>)| {

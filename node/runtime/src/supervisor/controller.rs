@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use causeway_cluster::liveness::LivenessSnapshot;
 use causeway_core::bus::BusCommand;
-use causeway_core::command::{CURRENT_VERSION, Command};
+use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::node::{Liveness, MemberRole};
 use causeway_core::outcome::Outcome;
@@ -115,7 +115,6 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
         memory.unsettled = Some(term);
     }
     reconcile_members(authority, &mut memory.stuck_membership).await;
-    raise_version(authority, term).await;
     matches!(done, Placing::Rests | Placing::Done)
 }
 
@@ -231,21 +230,6 @@ fn is_to_hand_over(view: &State, members: &Members) -> bool {
     !view.nodes.is_empty()
         && members.voters.len() > 1
         && view.nodes.get(&members.leader).map(|node| node.role) != Some(MemberRole::Voter)
-}
-
-/// Enables newer commands once every node supports them.
-async fn raise_version<A: Authority>(authority: &A, term: u64) {
-    let view = authority.view();
-    let known = view.nodes.values().map(|node| node.supports).min().unwrap_or_default().min(CURRENT_VERSION);
-    if known <= view.cluster_version {
-        return;
-    }
-    match timeout(PROPOSAL_TIMEOUT, authority.propose_in(term, Command::RaiseVersion { to: known })).await {
-        Ok(Ok(Outcome::Refused(refusal))) => tracing::debug!(%refusal, "version not raised"),
-        Ok(Ok(_)) => tracing::info!(version = known, "all nodes support this command version"),
-        Ok(Err(error)) => tracing::debug!(%error, "version not raised yet"),
-        Err(_) => tracing::warn!("a raised version was not answered in time"),
-    }
 }
 
 #[cfg(test)]

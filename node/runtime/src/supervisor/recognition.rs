@@ -443,7 +443,7 @@ fn is_recent(known: &KnownBroker, cluster: &str) -> bool {
 
 async fn commit<P: Proposer>(proposer: &P, command: Command) -> Result<Outcome, RequestError> {
     if proposer.view().cluster_version < SINCE {
-        let why = "a broker has another name; its queues go on once all nodes run this version".to_owned();
+        let why = "a broker has another name; its queues go on after `causeway cluster finish-upgrade`".to_owned();
         return Err(RequestError { code: ErrorCode::NodeTooOld, why });
     }
     proposer.propose(command).await.map_err(|error| {

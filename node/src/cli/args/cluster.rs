@@ -99,6 +99,8 @@ pub enum ClusterCommand {
     Remove(NodeChange),
     /// Seal all secrets with a new key and forget the old one; every node has to be there
     RotateKey(Change),
+    /// Turn on the new version after all nodes are upgraded; no node can go back afterwards
+    FinishUpgrade(Change),
     /// Let another voter lead
     TransferLeader {
         /// The node; the one that lacks least without it
