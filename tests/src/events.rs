@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::bench::raw::{Stored, messages};
 use crate::brokers::Cluster;
+use crate::measure::raw::{Stored, messages};
 use crate::scenario::node::Node;
 
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -6,12 +6,11 @@
 //! binary under test), [`process`] and [`ports`]. [`scenario`] is two clusters with a node and a stream, [`fixture`] is
 //! the same with orders and without a stream, [`members`] is a cluster of nodes. [`steps`] of a test share clusters.
 //! [`guide`] has the rights of users. [`collector`] and [`traced`] receive and create traces. [`events`] go over buses
-//! to [`web`] and to real [`servers`]. [`soak`] holds long tests and [`bench`] benchmarks.
+//! to [`web`] and to real [`servers`]. [`soak`] holds long tests and [`measure`] their tools.
 //!
 //! Everything talks over loopback or between its own hosts, and ends with the value that owns it. The checks share no
 //! code with the product. When a tool is missing, a test panics with its name; it is never skipped.
 
-pub mod bench;
 pub mod brokers;
 pub mod browser;
 pub mod certificates;
@@ -26,6 +25,7 @@ pub mod java;
 pub mod java_sdk;
 pub mod long_line;
 pub mod machine;
+pub mod measure;
 pub mod members;
 pub mod npm;
 pub mod orders;

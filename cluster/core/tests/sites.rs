@@ -55,6 +55,8 @@ impl Replica {
                 policies: Vec::new(),
                 about: Arc::default(),
                 dead_letters: Selection::default(),
+                objective: Default::default(),
+                failover_rule: None,
             };
             replica.accept(Command::put_link(spec, None));
             let end = |instance: &str| Endpoint { instance: name(instance), topic: link.to_owned() };

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::bench::bodies::Content;
-use crate::bench::load::{Bodies, pace};
 use crate::brokers::Version;
 use crate::fixture::Fixture;
+use crate::measure::bodies::Content;
+use crate::measure::load::{Bodies, pace};
 use crate::scenario::markdown::{Table, grouped, heading};
 
 /// Topic with the steady messages.

@@ -12,8 +12,8 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 
 use super::links::fixture::Progress;
-use crate::bench::page::{command, put};
 use crate::brokers::{ClusterSettings, Shape, Version};
+use crate::measure::page::{command, put};
 use crate::scenario::markdown::today;
 
 #[derive(Debug, Clone, Args)]

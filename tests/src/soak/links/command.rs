@@ -13,8 +13,8 @@ use super::condition::Condition;
 use super::fixture::{Progress, Size};
 use super::page::{HEAD, Part};
 use super::{both_ways, clean, delay, failover, site, switchover};
-use crate::bench::page::{command, put};
 use crate::brokers::Version;
+use crate::measure::page::{command, put};
 
 #[derive(Debug, Clone, Args)]
 pub(in crate::soak) struct Options {

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use super::copies::percentile;
 use super::fixture::{LinkFixture, Progress, Site, Size, name};
 use super::page::{Part, seconds};
-use crate::bench::raw::{connect, header, send};
 use crate::brokers::end_reader::EndReader;
 use crate::brokers::group_offsets::GroupOffsets;
 use crate::brokers::{Cluster, MASTERS, Version};
+use crate::measure::raw::{connect, header, send};
 use crate::scenario::markdown::grouped;
 
 /// Time between two commits of a consumer.

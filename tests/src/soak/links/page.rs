@@ -4,7 +4,7 @@ use std::fmt::{Debug, Write};
 
 use super::copies::Differences;
 use super::fixture::Size;
-use crate::bench::page::processor;
+use crate::measure::page::processor;
 use crate::scenario::markdown::{Table, grouped, today};
 use crate::scenario::node::causeway;
 

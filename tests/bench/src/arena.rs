@@ -6,29 +6,29 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::bodies::Content;
-use super::load::Load;
-use crate::brokers::{Cluster, ClusterSettings, Version};
-use crate::scenario::node::{NewStream, Node, NodeSettings};
+use causeway_tests::brokers::{Cluster, ClusterSettings, Version};
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::scenario::node::{NewStream, Node, NodeSettings};
 
 /// The topic that every run copies.
-pub const SOURCE: &str = "bench-source";
+pub(crate) const SOURCE: &str = "bench-source";
 
 /// Queues of a topic, unless a benchmark is about many.
-pub const QUEUES: u32 = 4;
+pub(crate) const QUEUES: u32 = 4;
 
 /// Bytes of a body.
-pub const BODY: usize = 1024;
+pub(crate) const BODY: usize = 1024;
 
 /// Time between two reads of the end offsets, and the shortest time of a run.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Timeout of one run.
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Cost of a run.
 #[derive(Debug, Clone, Copy)]
-pub struct Cost {
+pub(crate) struct Cost {
     /// Processor seconds per million messages, of the process that copies.
     pub cpu_per_million: f64,
     /// Messages a second, from the first to the last on the target.
@@ -39,7 +39,7 @@ pub struct Cost {
 
 impl Cost {
     /// From the totals of a run.
-    pub fn new(messages: u64, cpu_seconds: f64, seconds: f64, resident_mib: f64) -> Self {
+    pub(crate) fn new(messages: u64, cpu_seconds: f64, seconds: f64, resident_mib: f64) -> Self {
         let messages = messages as f64;
         Self { cpu_per_million: cpu_seconds / messages * 1e6, rate: messages / seconds, resident_mib }
     }
@@ -47,7 +47,7 @@ impl Cost {
 
 /// The broker, and a folder for the nodes.
 #[derive(Debug)]
-pub struct Arena {
+pub(crate) struct Arena {
     /// Source and target.
     pub cluster: Cluster,
     folder: TempDir,
@@ -55,35 +55,35 @@ pub struct Arena {
 
 impl Arena {
     /// Starts the broker.
-    pub fn start(proxied: bool) -> Self {
+    pub(crate) fn start(proxied: bool) -> Self {
         Self::with(ClusterSettings { proxied, ..ClusterSettings::new(Version::V5_5_0) })
     }
 
     /// The same with other settings.
-    pub fn with(settings: ClusterSettings) -> Self {
+    pub(crate) fn with(settings: ClusterSettings) -> Self {
         eprintln!("starting Apache RocketMQ {}", settings.version);
         Self { cluster: Cluster::start(settings), folder: tempfile::tempdir().expect("a temporary folder") }
     }
 
     /// Folder for the data and logs of nodes.
-    pub fn folder(&self) -> &Path {
+    pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
 
     /// Fills [`SOURCE`] as fast as the broker allows.
-    pub fn fill_source(&self, messages: u64, content: Content) {
+    pub(crate) fn fill_source(&self, messages: u64, content: Content) {
         eprintln!("loading {messages} messages");
         self.fill(SOURCE, &Load { queues: QUEUES, messages, body: BODY, content, rate: None });
     }
 
     /// Creates a topic and fills it.
-    pub fn fill(&self, topic: &str, load: &Load) {
+    pub(crate) fn fill(&self, topic: &str, load: &Load) {
         self.cluster.admin().create_topic(topic, load.queues);
         load.send(&self.cluster.brokers[0].address(), topic);
     }
 
     /// Starts a node that knows the broker as `source` and as `target`.
-    pub fn node(&self, name: &str, settings: &NodeSettings) -> Node {
+    pub(crate) fn node(&self, name: &str, settings: &NodeSettings) -> Node {
         let node = Node::start(&self.folder().join(name), settings);
         node.register("source", &self.cluster.access());
         node.register("target", &self.cluster.access());
@@ -92,7 +92,7 @@ impl Arena {
 
     /// Copies all `messages` of [`SOURCE`] to a new topic, through the stream that `create` makes, and returns the cost
     /// of the node.
-    pub fn copy(&self, node: &mut Node, target: &str, messages: u64, create: impl FnOnce(&Node)) -> Cost {
+    pub(crate) fn copy(&self, node: &mut Node, target: &str, messages: u64, create: impl FnOnce(&Node)) -> Cost {
         self.cluster.admin().create_topic(target, QUEUES);
         let before = node.process().cpu_seconds();
         create(node);
@@ -102,7 +102,7 @@ impl Arena {
 
     /// Waits until the target topic holds all messages. Returns the seconds from the first message to the last, and the
     /// largest resident memory in MiB.
-    pub fn watch(&self, node: &mut Node, target: &str, queues: u32, messages: u64) -> (f64, f64) {
+    pub(crate) fn watch(&self, node: &mut Node, target: &str, queues: u32, messages: u64) -> (f64, f64) {
         let mut resident_mib: f64 = 0.0;
         let poll = || resident_mib = resident_mib.max(node.process().resident_mib());
         let [first, last] = arrivals(&self.cluster, target, queues, messages, COPY_TIMEOUT, poll);
@@ -112,7 +112,7 @@ impl Arena {
 
 /// Waits until a topic holds all messages, and calls `poll` after each read of the end offsets. Returns the time of the
 /// first and of the last message.
-pub fn arrivals(
+pub(crate) fn arrivals(
     cluster: &Cluster,
     topic: &str,
     queues: u32,
@@ -140,7 +140,7 @@ pub fn arrivals(
 }
 
 /// A stream `bench` from a topic of the instance `source` to one of the instance `target`.
-pub fn stream<'a>(source: &'a str, target: &'a str) -> NewStream<'a> {
+pub(crate) fn stream<'a>(source: &'a str, target: &'a str) -> NewStream<'a> {
     let (source, target) = (("source", source), ("target", target));
     NewStream { name: "bench", source, target, exact_born_timestamps: false }
 }

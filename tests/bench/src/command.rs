@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
-use super::page::put;
 use super::{api, buses, connections, console, node, partitions, regions, rules, traces, versions};
-use crate::scenario::build;
+use causeway_tests::measure::page::put;
+use causeway_tests::scenario::build;
 
 /// Measures what copying costs. Needs a JDK, and Maven for the first run.
 #[derive(Debug, Parser)]
@@ -45,7 +45,7 @@ enum Benchmark {
 
 /// Amount that a benchmark copies.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Runs {
+pub(crate) struct Runs {
     /// Messages of each run
     #[arg(long, default_value_t = 1_000_000)]
     pub messages: u64,
@@ -73,7 +73,7 @@ impl Benchmark {
 }
 
 /// Runs the benchmark that the command line names.
-pub fn main() {
+pub(crate) fn main() {
     let arguments = Arguments::parse();
     eprintln!("building causeway, unless it is up to date");
     build::ensure();

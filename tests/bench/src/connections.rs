@@ -8,16 +8,16 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use super::arena::{Arena, BODY, Cost, QUEUES, SOURCE};
-use super::bodies::Content;
 use super::command::Runs;
 use super::latency::Latency;
-use super::load::Load;
-use super::page::{median, processor, section};
-use crate::brokers::{Access, Cluster};
-use crate::orders::held;
-use crate::scenario::Topic;
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::{Node, NodeSettings, instance};
+use causeway_tests::brokers::{Access, Cluster};
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::measure::page::{median, processor, section};
+use causeway_tests::orders::held;
+use causeway_tests::scenario::Topic;
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::{Node, NodeSettings, instance};
 
 /// Seconds of steady traffic for the latency.
 const LATENCY_SECONDS: u64 = 10;

@@ -8,14 +8,14 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::bench::arena::{POLL_INTERVAL, arrivals};
-use crate::bench::load::Load;
-use crate::brokers::{Access, Cluster, ClusterSettings, Version};
-use crate::certificates::{Authority, NodeFiles};
-use crate::long_line::LongLine;
-use crate::members::{Members, name, succeeded};
-use crate::process::cpu_seconds;
-use crate::scenario::node::{NewStream, Node, NodeSettings};
+use crate::arena::{POLL_INTERVAL, arrivals};
+use causeway_tests::brokers::{Access, Cluster, ClusterSettings, Version};
+use causeway_tests::certificates::{Authority, NodeFiles};
+use causeway_tests::long_line::LongLine;
+use causeway_tests::measure::load::Load;
+use causeway_tests::members::{Members, name, succeeded};
+use causeway_tests::process::cpu_seconds;
+use causeway_tests::scenario::node::{NewStream, Node, NodeSettings};
 
 /// Address that the far cluster's broker announces; a line listens there.
 const ANNOUNCED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::wan::Run;
-use crate::bench::arena::BODY;
-use crate::bench::page::{median, missed, processor, section};
-use crate::scenario::markdown::{Table, grouped};
+use crate::arena::BODY;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
 
 /// Path of the copies, and content of the bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::arena::{Arena, BODY};
-use super::page::{missed, processor, section};
-use crate::scenario::markdown::{Table, grouped};
+use causeway_tests::measure::page::{missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
 use cluster::{Outcome, Plan, measure};
 
 #[derive(Debug, Args)]

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::page::{median, missed, processor, section};
-use crate::brokers::{Cluster, ClusterSettings, Version};
-use crate::browser;
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::{Node, NodeSettings};
+use causeway_tests::brokers::{Cluster, ClusterSettings, Version};
+use causeway_tests::browser;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::{Node, NodeSettings};
 
 const CLIENTS: usize = 16;
 const TARGET_TOPICS: usize = 50;

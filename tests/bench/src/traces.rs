@@ -9,11 +9,11 @@ use std::thread::spawn;
 use clap::Args;
 
 use super::arena::{Arena, BODY, Cost, SOURCE, stream};
-use super::bodies::Content;
 use super::command::Runs;
-use super::page::{median, missed, processor, section};
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::NodeSettings;
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::NodeSettings;
 
 #[derive(Debug, Args)]
 pub(super) struct Options {

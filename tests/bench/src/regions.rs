@@ -9,10 +9,10 @@ use std::time::Duration;
 use clap::Args;
 
 use super::arena::BODY;
-use super::bodies::Content;
 use super::command::Runs;
-use super::load::Load;
-use crate::scenario::node::NodeSettings;
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::scenario::node::NodeSettings;
 use report::{Contender, Findings, page};
 use wan::{Relay, Run, Wan};
 

@@ -5,10 +5,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::bench::arena::{Arena, Cost, QUEUES, SOURCE, stream};
-use crate::bench::floor;
-use crate::java;
-use crate::scenario::node::{NewStream, NodeSettings};
+use crate::arena::{Arena, Cost, QUEUES, SOURCE, stream};
+use crate::floor;
+use causeway_tests::java;
+use causeway_tests::scenario::node::{NewStream, NodeSettings};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Contender {

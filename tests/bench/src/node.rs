@@ -7,11 +7,11 @@ mod report;
 use clap::Args;
 
 use super::arena::{Arena, BODY, QUEUES, stream};
-use super::bodies::Content;
 use super::command::Runs;
 use super::latency::{self, Latency};
-use super::load::Load;
-use crate::scenario::node::NodeSettings;
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::scenario::node::NodeSettings;
 use contest::{Contender, Contest};
 use report::Findings;
 

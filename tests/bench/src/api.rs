@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::page::{processor, section};
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::{Node, NodeSettings};
+use causeway_tests::measure::page::{processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::{Node, NodeSettings};
 
 /// Clients that send requests at the same time.
 const CLIENTS: usize = 16;

@@ -6,11 +6,11 @@ use std::time::Instant;
 use clap::Args;
 
 use super::arena::{Arena, BODY, Cost, SOURCE, stream};
-use super::bodies::Content;
 use super::command::Runs;
-use super::page::{median, processor, section};
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::NodeSettings;
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::page::{median, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::NodeSettings;
 
 /// Partitions of the node that is scraped.
 const PARTITIONS: u32 = 100;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::contest::Contender;
 use super::memory::Memory;
-use crate::bench::arena::{BODY, Cost, QUEUES};
-use crate::bench::latency::Latency;
-use crate::bench::page::{median, missed, processor, section};
-use crate::scenario::markdown::{Table, grouped};
+use crate::arena::{BODY, Cost, QUEUES};
+use crate::latency::Latency;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
 
 pub(super) struct Findings {
     /// Costs of each contender, round by round.

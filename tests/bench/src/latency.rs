@@ -1,10 +1,10 @@
 //! Added latency: the time between a message's store timestamps at source and target, by the same clock.
 
-use super::raw::store_timestamps;
+use causeway_tests::measure::raw::store_timestamps;
 
 /// Delay of copies in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Latency {
+pub(crate) struct Latency {
     pub p50: i64,
     pub p99: i64,
     pub maximum: i64,
@@ -12,7 +12,7 @@ pub struct Latency {
 
 impl Latency {
     /// From at least one delay in milliseconds.
-    pub fn of(mut delays: Vec<i64>) -> Self {
+    pub(crate) fn of(mut delays: Vec<i64>) -> Self {
         delays.sort_unstable();
         let at = |share: f64| delays[((delays.len() - 1) as f64 * share) as usize];
         Self { p50: at(0.5), p99: at(0.99), maximum: at(1.0) }
@@ -20,7 +20,7 @@ impl Latency {
 }
 
 /// Compares two topics that hold the same messages at the same offsets.
-pub fn added(source: (&str, &str), target: (&str, &str), queues: u32, per_queue: usize) -> Latency {
+pub(crate) fn added(source: (&str, &str), target: (&str, &str), queues: u32, per_queue: usize) -> Latency {
     let delays = (0..queues)
         .flat_map(|queue| {
             let before = store_timestamps(source.0, source.1, queue, per_queue);

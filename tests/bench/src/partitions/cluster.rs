@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use crate::bench::raw::{connect, header, send};
-use crate::brokers::Cluster;
-use crate::members::Members;
-use crate::scenario::node::{NewStream, Node, NodeSettings};
+use causeway_tests::brokers::Cluster;
+use causeway_tests::measure::raw::{connect, header, send};
+use causeway_tests::members::Members;
+use causeway_tests::scenario::node::{NewStream, Node, NodeSettings};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

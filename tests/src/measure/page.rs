@@ -34,7 +34,8 @@ fn written(arguments: impl IntoIterator<Item = String>, hidden: &[&str]) -> Stri
     let mut arguments = arguments.into_iter();
     let program = arguments.next().unwrap_or_default();
     let program = Path::new(&program).file_name().unwrap_or_default().to_string_lossy();
-    let mut out = format!("cargo run --release -p causeway-tests --bin {program} --");
+    let package = if program == "causeway-bench" { "" } else { "causeway-tests --bin " };
+    let mut out = format!("cargo run --release -p {package}{program} --");
     while let Some(argument) = arguments.next() {
         let name = argument.split('=').next().unwrap_or_default();
         if !hidden.contains(&name) {

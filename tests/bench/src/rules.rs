@@ -6,11 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::arena::{Arena, BODY, Cost, SOURCE};
-use super::bodies::Content;
 use super::command::Runs;
-use super::page::{median, missed, processor, section};
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::NodeSettings;
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::NodeSettings;
 
 #[derive(Debug, Args)]
 pub(super) struct Options {

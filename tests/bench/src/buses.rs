@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 
 use super::arena::{Arena, Cost};
 use super::latency::Latency;
-use super::page::{median, missed, processor, section};
-use crate::brokers::{ClusterSettings, Version};
-use crate::events::{Publisher, wait_status};
-use crate::members::succeeded;
-use crate::scenario::markdown::{Table, grouped};
-use crate::scenario::node::{Node, NodeSettings};
-use crate::servers::Kafka;
-use crate::web::{Response, Web};
+use causeway_tests::brokers::{ClusterSettings, Version};
+use causeway_tests::events::{Publisher, wait_status};
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::members::succeeded;
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::{Node, NodeSettings};
+use causeway_tests::servers::Kafka;
+use causeway_tests::web::{Response, Web};
 
 const PUBLISHERS: u64 = 8;
 /// Ten times the average that Apache's rocketmq-eventbridge reports for itself.

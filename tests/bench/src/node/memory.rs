@@ -1,9 +1,9 @@
 //! Resident memory of a node with many partitions that all have a backlog.
 
-use crate::bench::arena::{Arena, BODY, stream};
-use crate::bench::bodies::Content;
-use crate::bench::load::Load;
-use crate::scenario::node::NodeSettings;
+use crate::arena::{Arena, BODY, stream};
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::scenario::node::NodeSettings;
 
 const PARTITIONS: u32 = 100;
 const MESSAGES: u64 = 100_000;

@@ -9,8 +9,8 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 use super::arena::Cost;
-use super::raw::{connect, integer, parse, read_frame, write_frame};
-use crate::process::cpu_seconds;
+use causeway_tests::measure::raw::{connect, integer, parse, read_frame, write_frame};
+use causeway_tests::process::cpu_seconds;
 
 /// Bytes of a stored record in front of its body, with IPv4 hosts.
 const BEFORE_BODY: usize = 88;
@@ -18,7 +18,7 @@ const BEFORE_BODY: usize = 88;
 const IPV6_BITS: i32 = 0x30;
 
 /// Copies so many messages of each queue, and returns the cost of this process meanwhile.
-pub fn copy(broker: &str, source: &str, target: &str, queues: u32, messages_per_queue: u64) -> Cost {
+pub(crate) fn copy(broker: &str, source: &str, target: &str, queues: u32, messages_per_queue: u64) -> Cost {
     let own_cpu = || cpu_seconds(std::process::id());
     let (started, before) = (Instant::now(), own_cpu());
     let messages = i64::try_from(messages_per_queue).expect("a count");

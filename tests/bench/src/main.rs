@@ -1,0 +1,26 @@
+//! Benchmarks. `causeway-bench NAME` measures one thing and writes its part of `docs/benchmarks.md`.
+//!
+//! One module for each name: [`node`], [`regions`], [`partitions`], [`rules`], [`connections`], [`traces`], [`api`],
+//! [`console`], [`buses`], [`versions`].
+//!
+//! They share [`command`] (arguments), [`arena`] (copies a topic and measures the cost), [`floor`] (the least work that
+//! copies a topic), [`latency`], and [`causeway_tests::measure`].
+
+mod api;
+mod arena;
+mod buses;
+mod command;
+mod connections;
+mod console;
+mod floor;
+mod latency;
+mod node;
+mod partitions;
+mod regions;
+mod rules;
+mod traces;
+mod versions;
+
+fn main() {
+    command::main();
+}
