@@ -33,6 +33,7 @@ pub mod language;
 pub mod link;
 pub mod link_drift;
 pub mod link_drill;
+pub mod link_limit;
 pub mod link_operation;
 pub mod link_queues;
 pub mod network;

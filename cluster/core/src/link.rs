@@ -22,7 +22,9 @@ use crate::objective::Objective;
 use crate::operation::{Operation, OperationStep};
 use crate::outcome::SwitchRefusal;
 use crate::pattern;
+use crate::rate_limit::RateLimit;
 use crate::rules::Rules;
+use crate::settings_sync::SettingsSync;
 use crate::stream::{
     CLOCK_MARGIN_MILLISECONDS, DesiredState, FilterAt, QueueMapping, RunOptions, Stream, StreamNetworks, StreamSpec,
 };
@@ -207,6 +209,9 @@ pub struct LinkSpec {
     pub objective: Objective,
     /// None if only operators start a failover.
     pub failover_rule: Option<FailoverRule>,
+    /// Limits over all of its streams. [`Link::rate_limit`] is the one that applies.
+    pub rate_limit: RateLimit,
+    pub sync_settings: SettingsSync,
 }
 
 impl LinkSpec {
@@ -384,6 +389,16 @@ impl Link {
                 Ok(name) if !is_taken(&name) => return name,
                 _ => number = number.saturating_add(1),
             }
+        }
+    }
+
+    /// The rate limit that applies. None does while producers leave the primary and the rest is copied, because they
+    /// wait for that.
+    #[must_use]
+    pub fn rate_limit(&self) -> RateLimit {
+        match self.operation.as_ref().map(|operation| operation.step) {
+            Some(OperationStep::Closing | OperationStep::Draining) => RateLimit::default(),
+            _ => self.spec.rate_limit.clone(),
         }
     }
 

@@ -46,6 +46,8 @@ fn spec(excluded: &[&str], tags: &str) -> LinkSpec {
         dead_letters: Selection::default(),
         objective: Default::default(),
         failover_rule: None,
+        rate_limit: Default::default(),
+        sync_settings: Default::default(),
     }
 }
 

@@ -55,6 +55,10 @@ impl Replica {
                 policies: Vec::new(),
                 about: Arc::default(),
                 dead_letters: Selection::default(),
+                objective: Default::default(),
+                failover_rule: None,
+                rate_limit: Default::default(),
+                sync_settings: Default::default(),
             };
             replica.accept(Command::put_link(spec, None));
             let end = |instance: &str| Endpoint { instance: name(instance), topic: link.to_owned() };

@@ -15,6 +15,7 @@ use causeway_core::link::{Direction, LinkSpec, Pattern, Selection, TopicMapping}
 use causeway_core::name::Name;
 use causeway_core::objective::Objective;
 use causeway_core::outcome::Outcome;
+use causeway_core::settings_sync::SettingsSync;
 use causeway_core::source_queue::{QueuePhase, SourceQueue};
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
@@ -62,6 +63,8 @@ fn link() -> LinkSpec {
         dead_letters: Selection::default(),
         objective: Default::default(),
         failover_rule: None,
+        rate_limit: Default::default(),
+        sync_settings: Default::default(),
     }
 }
 
@@ -126,6 +129,10 @@ fn a_command_is_as_old_as_its_specification_allows() {
     assert_eq!(links, [5, 6]);
     let objective = Objective { rpo_seconds: Some(30), rto_seconds: None };
     assert_eq!(Command::put_link(LinkSpec { objective, ..link() }, None).since(), 6);
+    let (mut limited, mut synced) = (link(), link());
+    limited.rate_limit.usual.messages_per_second = Some(5);
+    synced.sync_settings = SettingsSync::Settings;
+    assert_eq!([limited, synced].map(|spec| Command::put_link(spec, None).since()), [6, 6]);
 }
 
 #[test]

@@ -14,6 +14,7 @@ pub(crate) mod objective;
 pub mod operations;
 pub(crate) mod readiness;
 pub(crate) mod rights;
+pub(crate) mod settings_sync;
 pub(crate) mod topic_rights;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,6 +102,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     let whole = site.context.cluster.view();
     let spec = validate::link(&body, &whole, clock::now()).map_err(Error::Invalid)?;
     who.expect_link(&whole, &spec)?;
+    settings_sync::expect_allowed(&who, None, &spec)?;
     if whole.links.contains_key(&spec.name) {
         return Err(Error::Refused(Refusal::LinkExists(spec.name)));
     }
@@ -122,15 +124,18 @@ async fn change(
     let mut body: CreateLink = read_json(&request, payload).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
-    // A client that does not know of dead letters, objectives or failover rules must not remove them.
+    // A client that does not know of these settings must not remove them.
     body.dead_letters = body.dead_letters.or_else(|| CreateLink::from(&link.spec).dead_letters);
     body.objective = body.objective.or_else(|| CreateLink::from(&link.spec).objective);
     body.failover_rule = body.failover_rule.or_else(|| CreateLink::from(&link.spec).failover_rule);
+    body.rate_limit = body.rate_limit.or_else(|| CreateLink::from(&link.spec).rate_limit);
+    body.sync_settings = body.sync_settings.or(Some(link.spec.sync_settings));
     let spec = validate::link(&body, &view, clock::now()).map_err(Error::Invalid)?;
     if spec.name != link.spec.name || !link.spec.can_change_to(&spec) {
         return Err(Error::Refused(Refusal::LinkFixedAtCreation(link.spec.name.clone())));
     }
     who.expect_link(&view, &spec)?;
+    settings_sync::expect_allowed(&who, Some(&link.spec), &spec)?;
     check_version(&request, link.version)?;
     let expected = required_version(&request)?;
     if query.dry_run {
@@ -333,7 +338,8 @@ pub(crate) fn shown_with(context: &AdminContext, view: &State, link: &Link, stre
     let condition = ConditionView { slow, retry_at, ..condition.into() };
     let shown = LinkView::new(link, condition, figures(context, link, streams, clock::now()));
     let differences = context.links.drift(link.id).map(|drift| drift.len());
-    LinkView { left_out: findings.left_out, gone: findings.gone, differences, ..shown }
+    let rate_limit_now = shown.rate_limit.is_some().then(|| link.rate_limit().at(clock::now()));
+    LinkView { left_out: findings.left_out, gone: findings.gone, differences, rate_limit_now, ..shown }
 }
 
 /// The worst state of the streams that should run. A failed search for topics is added to the reason.

@@ -39,6 +39,7 @@ pub mod operation;
 pub mod overview;
 pub mod partition;
 pub mod preview;
+pub mod rate_limit;
 pub mod readiness;
 pub mod rule;
 pub mod session;

@@ -5,11 +5,13 @@ mod findings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use causeway_core::delivery::Throttle;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link, LinkSpec, Pattern, Selection, StreamOptions, TopicMapping, TopicPolicy};
 use causeway_core::name::Name;
 use causeway_core::rules::{BodyFormat, Rules, TransformRules};
 use causeway_core::run_state::RunState;
+use causeway_core::settings_sync::SettingsSync;
 use causeway_core::stream::{DesiredState, FilterAt};
 use causeway_core::topic::StartPosition;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -19,6 +21,7 @@ use crate::about::AboutSettings;
 use crate::failover_rule::FailoverRuleSettings;
 use crate::objective::ObjectiveSettings;
 use crate::operation::OperationView;
+use crate::rate_limit::RateLimitSettings;
 use crate::status::ConditionView;
 pub(crate) use crate::stream::{FilterSettings, RunSettings, is_default};
 
@@ -71,6 +74,13 @@ pub struct CreateLink {
     /// for never.
     #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
     pub failover_rule: Option<FailoverRuleSettings>,
+    /// Its total rate limit. Left out: none for a new link, and as before for a changed one; `null` or `{}` for none.
+    #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
+    pub rate_limit: Option<RateLimitSettings>,
+    /// What it keeps in step at the standby. Left out: nothing for a new link, and as before for a changed one; `null`
+    /// or `none` for nothing.
+    #[serde(default, deserialize_with = "crate::objective::removable", skip_serializing_if = "Option::is_none")]
+    pub sync_settings: Option<SettingsSync>,
 }
 
 fn earliest() -> StartPosition {
@@ -199,6 +209,8 @@ impl From<&LinkSpec> for CreateLink {
             about: (&*spec.about).into(),
             objective: ObjectiveSettings::of(spec.objective),
             failover_rule: spec.failover_rule.map(Into::into),
+            rate_limit: RateLimitSettings::of(&spec.rate_limit),
+            sync_settings: spec.sync_settings.if_on(),
         }
     }
 }
@@ -224,6 +236,8 @@ impl CreateLink {
             dead_letters: dead_letters.map(Selection::from).unwrap_or_default(),
             objective: self.objective.unwrap_or_default().into(),
             failover_rule: self.failover_rule.and_then(FailoverRuleSettings::into_rule),
+            rate_limit: self.rate_limit.unwrap_or_default().into(),
+            sync_settings: self.sync_settings.unwrap_or_default(),
         }
     }
 }
@@ -269,6 +283,15 @@ pub struct LinkView {
     /// When it fails over by itself, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_rule: Option<FailoverRuleSettings>,
+    /// Its total rate limit, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate_limit: Option<RateLimitSettings>,
+    /// The limits that apply now, if it has a rate limit. A field is `null` if nothing limits it now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate_limit_now: Option<Throttle>,
+    /// What it keeps in step at the standby, if anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_settings: Option<SettingsSync>,
     /// Desired state: `running` or `paused`.
     pub desired: DesiredState,
     /// Its state: the worst of its streams that should run.
@@ -367,6 +390,8 @@ impl LinkView {
             about: self.about,
             objective: self.objective,
             failover_rule: self.failover_rule,
+            rate_limit: self.rate_limit,
+            sync_settings: self.sync_settings,
         }
     }
 
@@ -391,6 +416,9 @@ impl LinkView {
             about,
             objective: ObjectiveSettings::of(link.spec.objective),
             failover_rule: link.spec.failover_rule.map(Into::into),
+            rate_limit: RateLimitSettings::of(&link.spec.rate_limit),
+            rate_limit_now: None,
+            sync_settings: link.spec.sync_settings.if_on(),
             desired: link.desired,
             condition,
             primary: link.primary.clone(),

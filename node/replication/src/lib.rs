@@ -85,6 +85,7 @@ pub use crate::stop::StopSignal;
 pub use crate::transform::lane_filter::Share;
 pub use crate::write::buffers::Buffers;
 pub use crate::write::dead_letters::DeadLetterSink;
+pub use crate::write::link_throttle::LinkThrottle;
 pub use crate::write::throttle::StreamThrottle;
 
 use crate::gauge::PartitionGauge;

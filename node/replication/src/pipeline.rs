@@ -92,6 +92,9 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
 
     async fn copy(&mut self) -> Result<Infallible, Interruption> {
         loop {
+            if let Some(link) = self.job.throttle.as_ref().and_then(|throttle| throttle.link()) {
+                self.batcher.shrink_batches(link.largest_batch());
+            }
             let ready = tokio::select! {
                 biased;
                 // The next batch: contiguous, valid records that were filtered, transformed and packed on arrival.

@@ -6,6 +6,7 @@ pub(crate) mod batching_tests;
 pub(crate) mod buffers;
 pub mod dead_letters;
 pub(crate) mod durability;
+pub(crate) mod link_throttle;
 pub mod replay;
 pub(crate) mod resend;
 pub(crate) mod send_errors;

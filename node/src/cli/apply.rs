@@ -310,6 +310,10 @@ fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
         wanted.objective = declared(wanted.objective, objective, Default::default());
         let rule = now.and_then(|(_, now)| now.failover_rule.as_ref());
         wanted.failover_rule = declared(wanted.failover_rule, rule, Default::default());
+        let limit = now.and_then(|(_, now)| now.rate_limit.as_ref());
+        wanted.rate_limit = declared(wanted.rate_limit, limit, Default::default());
+        let sync = now.and_then(|(_, now)| now.sync_settings.as_ref());
+        wanted.sync_settings = declared(wanted.sync_settings, sync, Default::default());
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
     }
     for mut wanted in sites {

@@ -7,6 +7,7 @@ use causeway_api::link::{
 };
 use causeway_core::format::{counted, or_unknown, rate, seconds, seconds_or_unknown, time};
 use causeway_core::link::{Direction, Pattern};
+use causeway_core::settings_sync::SettingsSync;
 use serde_json::{Value, json};
 
 use crate::cli::Session;
@@ -18,7 +19,7 @@ use crate::cli::parse::start_text;
 use crate::cli::rule::rule_text;
 use crate::cli::stream_text::{done, effects, query, shown, word};
 use crate::cli::table::{Cell, Column, Table};
-use crate::cli::{link_drift, link_drill, link_operation, link_queues, readiness, verify_whole};
+use crate::cli::{link_drift, link_drill, link_limit, link_operation, link_queues, readiness, verify_whole};
 
 /// Executes the command.
 ///
@@ -114,6 +115,8 @@ fn create(session: &mut Session, arguments: CreateLinkArguments) -> Result<Exit,
         about: AboutSettings::default(),
         objective: None,
         failover_rule: None,
+        rate_limit: None,
+        sync_settings: None,
     };
     put_into(selection, &mut body)?;
     let answer = session.api.post(&format!("/v1/links{}", query(change.dry_run)), Some(&body));
@@ -149,6 +152,11 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
         rto_seconds,
         fail_over_after,
         maximum_loss,
+        messages_per_second,
+        bytes_per_second,
+        rate_windows,
+        no_rate_windows,
+        sync_settings,
         description,
     } = selection;
     link.delayed = delayed || (link.delayed && !no_delayed);
@@ -190,6 +198,16 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
     if maximum_loss.is_some() {
         link.failover_rule.get_or_insert_default().maximum_loss_seconds = maximum_loss;
     }
+    if let Some(count) = messages_per_second {
+        link.rate_limit.get_or_insert_default().messages_per_second = (count > 0).then_some(count);
+    }
+    if let Some(count) = bytes_per_second {
+        link.rate_limit.get_or_insert_default().bytes_per_second = (count > 0).then_some(count);
+    }
+    if no_rate_windows || !rate_windows.is_empty() {
+        link.rate_limit.get_or_insert_default().windows = rate_windows;
+    }
+    link.sync_settings = sync_settings.or(link.sync_settings);
     if let Some(description) = description {
         link.about.description = description;
     }
@@ -419,6 +437,14 @@ fn details(link: &LinkView) -> Vec<(&'static str, String)> {
         let (after, loss) = (seconds(rule.after_seconds.into()), seconds(rule.maximum_loss_seconds.into()));
         rows.push(("failover", format!("by itself after {after}, if at most {loss} are lost")));
     }
+    rows.extend(link_limit::rows(link));
+    let synced = match link.sync_settings.unwrap_or_default() {
+        SettingsSync::None => None,
+        SettingsSync::Settings => Some("settings of topics and groups"),
+        SettingsSync::Users => Some("settings, users and rights"),
+        SettingsSync::UsersWithoutTls => Some("settings, users and rights, also without TLS"),
+    };
+    rows.extend(synced.map(|what| ("synced", what.to_owned())));
     rows.push(("start", start_text(link.start)));
     rows.extend(link.policies.iter().map(|policy| ("policy", format!("for {}", joined(&policy.topics)))));
     rows.extend(link.left_out.iter().map(|(topic, why)| ("left out", format!("{topic}: {why}"))));

@@ -49,8 +49,8 @@ const OPTIONS: &[(&[&str], &str)] = &[
     (&["run.retry.maximum_age_seconds"], "--retry-seconds"),
     (&["run.batch_window.messages"], "--batch-messages"),
     (&["run.batch_window.seconds"], "--batch-seconds"),
-    (&["run.throttle.messages_per_second"], "--messages-per-second"),
-    (&["run.throttle.bytes_per_second"], "--bytes-per-second"),
+    (&["run.throttle.messages_per_second", "rate_limit.messages_per_second"], "--messages-per-second"),
+    (&["run.throttle.bytes_per_second", "rate_limit.bytes_per_second"], "--bytes-per-second"),
     (&["run.maximum_tasks"], "--maximum-tasks"),
     (&["about"], "--description, --label"),
     (&["about.labels"], "--label"),
@@ -59,6 +59,7 @@ const OPTIONS: &[(&[&str], &str)] = &[
     (&["objective.rto_seconds"], "--rto-seconds"),
     (&["failover_rule", "failover_rule.after_seconds"], "--fail-over-after"),
     (&["failover_rule.maximum_loss_seconds"], "--maximum-loss"),
+    (&["rate_limit.windows"], "--rate-window"),
     // Users.
     (&["streams"], "--streams"),
     (&["topics"], "--topics"),

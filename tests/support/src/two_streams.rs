@@ -93,6 +93,8 @@ pub fn with_a_link() -> State {
         dead_letters: Selection::default(),
         objective: Default::default(),
         failover_rule: None,
+        rate_limit: Default::default(),
+        sync_settings: Default::default(),
     };
     replica.apply(Command::put_link(spec, None));
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "refunds".to_owned() };

@@ -75,7 +75,17 @@ fn differences_are_reported_and_removed_while_messages_are_copied() {
     let record = fixture.node.get("/v1/audit")["items"].to_string();
     assert!(record.contains("link.align") && record.contains("topic orders queues"), "{record}");
 
-    // Copying continues.
+    // On request, the link corrects differences by itself.
+    source.put_group(0, &json!({ "groupName": "refunds", "retryMaxTimes": 5 }));
+    assert_eq!(differences(&fixture.node.get(DRIFT)), ["refunds retryMaxTimes 5/16"]);
+    let always = "00:00-00:00 +08:00 messages=20";
+    fixture.run(&["link", "update", "dr", "--sync-settings", "settings", "--rate-window", always]);
+    wait(&fixture.node, "/v1/audit", "a record of the sync", |audit| audit.to_string().contains("settings-sync"));
+    assert_eq!(differences(&fixture.node.get(DRIFT)), [""; 0]);
+    let shown = fixture.run(&["link", "show", "dr"]);
+    assert!(shown.contains("20 messages/s now, usually no limit"), "{shown}");
+
+    // Copying continues, now within a limit.
     java::send(&fixture.source.access(), SOURCE, &spread(ORDERS + 40..ORDERS + 80));
     let began = Instant::now();
     let found = loop {

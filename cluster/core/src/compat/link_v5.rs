@@ -1,4 +1,4 @@
-//! Form of a link in version 5, without dead-letter topics, objective and failover rule.
+//! Form of a link in version 5, without dead-letter topics, objective, failover rule, rate limit and settings sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +11,8 @@ use crate::link::{Direction, GroupTopic, Link, LinkSpec, Selection, TopicMapping
 use crate::name::Name;
 use crate::objective::Objective;
 use crate::operation::Operation;
+use crate::rate_limit::RateLimit;
+use crate::settings_sync::SettingsSync;
 use crate::stream::DesiredState;
 use crate::topic::StartPosition;
 
@@ -66,6 +68,8 @@ impl From<LinkSpecV5> for LinkSpec {
             dead_letters,
             objective: Objective::default(),
             failover_rule: None,
+            rate_limit: RateLimit::default(),
+            sync_settings: SettingsSync::None,
         }
     }
 }
@@ -89,8 +93,14 @@ impl LinkSpec {
             dead_letters,
             objective,
             failover_rule,
+            rate_limit,
+            sync_settings,
         } = self.clone();
-        (dead_letters == Selection::default() && objective == Objective::default() && failover_rule.is_none())
+        (dead_letters == Selection::default()
+            && objective == Objective::default()
+            && failover_rule.is_none()
+            && rate_limit.is_empty()
+            && sync_settings == SettingsSync::None)
             .then_some(LinkSpecV5 {
                 name,
                 source,

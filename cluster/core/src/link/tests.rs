@@ -28,6 +28,8 @@ fn link() -> Link {
         dead_letters: Selection::default(),
         objective: Default::default(),
         failover_rule: None,
+        rate_limit: Default::default(),
+        sync_settings: Default::default(),
     };
     Link::new(LinkId(7), spec, 7, Timestamp(9))
 }

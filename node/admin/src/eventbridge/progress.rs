@@ -19,6 +19,7 @@ use super::import::ANNOTATION;
 use super::instances::End;
 use super::model::SourceRocketmq;
 use crate::http::answer::Error;
+use crate::links::settings_sync;
 use crate::validate;
 
 const SOURCES: [&str; 2] = ["SourceRocketMQCheckpointParameters", "SourceApacheRocketMQCheckpointParameters"];
@@ -127,6 +128,7 @@ impl Action<'_> {
             .insert(ANNOTATION.to_owned(), json!({ "Source": kept_source, "Sink": kept_sink }).to_string());
         let spec = validate::link(&request, &ends.view, clock::now()).map_err(Error::Invalid)?;
         self.who.expect_link(&ends.view, &spec)?;
+        settings_sync::expect_allowed(self.who, before.map(|before| &before.spec), &spec)?;
         let copies_too = self.who.view(ends.view.clone()).streams.values().find_map(|stream| {
             let (spec, topic) =
                 (&stream.spec, namespace::shown(&ends.view, ends.source.as_str(), &stream.spec.source.topic));

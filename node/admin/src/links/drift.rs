@@ -87,7 +87,7 @@ async fn expect_protected(
     Err(Error::field(ErrorCode::InvalidRequest, "without_tls", message))
 }
 
-async fn looked(
+pub(super) async fn looked(
     context: &AdminContext,
     who: &Identity,
     view: &State,
@@ -125,7 +125,7 @@ async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let shown = shown(&site.context, link, &before);
     let mut left = in_use(&ends, &before, link).await;
     if !dry_run {
-        left = change(&site, &who, (link, scope), (&ends, &before), left).await?;
+        left = change(&site, &who, (link, scope), (&ends, &before), left, &|| true).await?;
     }
     let done = if dry_run { AlignResult::WouldAlign } else { AlignResult::Aligned };
     let result = |(found, shown): (&Difference, DifferenceView)| {
@@ -137,14 +137,15 @@ async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
     Ok(json(&Alignment { dry_run, standby: link.standby().clone(), differences, has_more: before.has_more }))
 }
 
-/// Writes the alignable settings, records this in the audit trail, and compares again. Returns the settings that still
-/// differ, with the reason.
-async fn change(
+/// Writes the alignable settings while `goes_on` returns true, records this in the audit trail, and compares again.
+/// Returns the settings that still differ, with the reason.
+pub(super) async fn change(
     site: &AppState,
     who: &Identity,
     (link, scope): (&Link, Scope),
     (ends, before): (&Ends, &DriftReport),
     in_use: Left,
+    goes_on: &(dyn Fn() -> bool + Sync),
 ) -> Result<Left, Error> {
     let is_due = |found: &&Difference| matches!(found.remedy, Remedy::Align(_)) && !in_use.contains_key(&found.setting);
     let due: Vec<&Difference> = before.differences.iter().filter(is_due).collect();
@@ -155,6 +156,7 @@ async fn change(
     let is_steady = || {
         let view = site.context.cluster.view();
         Instant::now() < end
+            && goes_on()
             && view.links.get(&link.spec.name).is_some_and(|now| producers_at(now) == producers_at(link))
     };
     let mut left = write(ends, before, in_use.clone(), &is_steady).await;

@@ -50,6 +50,38 @@ async fn a_link_is_created_shown_changed_and_removed() {
 }
 
 #[actix_web::test]
+async fn a_rate_limit_and_the_sync_of_settings_stay_until_a_change_removes_them() {
+    let fixture = Fixture::with_a_link();
+    let put = async |settings: Option<(Value, Value)>| {
+        let mut body = create_link();
+        if let Some((limit, sync)) = settings {
+            body["rate_limit"] = limit;
+            body["sync_settings"] = sync;
+        }
+        let version = fixture.cluster.view_now().links[&name("dr")].version.to_string();
+        let ask = Ask(Method::PUT, DR, Some(body), &[("If-Match", &version)]);
+        run(&fixture, vec![ask]).await.remove(0).2
+    };
+    let always = json!({ "from": "00:00", "to": "00:00", "utc_offset": "+08:00", "messages_per_second": 5 });
+    let limit = json!({ "bytes_per_second": 2048, "windows": [always] });
+    for settings in [Some((limit.clone(), json!("users"))), None] {
+        let link = put(settings).await;
+        assert_eq!((&link["rate_limit"], &link["sync_settings"]), (&limit, &json!("users")), "{link}");
+        assert_eq!(link["rate_limit_now"], json!({ "messages_per_second": 5, "bytes_per_second": null }));
+    }
+    let mut wrong = limit;
+    wrong["bytes_per_second"] = json!(1);
+    wrong["windows"][0]["messages_per_second"] = json!(0);
+    let refused = put(Some((wrong, Value::Null))).await.to_string();
+    for field in ["rate_limit.bytes_per_second", "rate_limit.windows[0].messages_per_second"] {
+        assert!(refused.contains(field), "{refused}");
+    }
+    let link = put(Some((Value::Null, Value::Null))).await;
+    assert_eq!(link["name"], "dr", "{link}");
+    assert!(["rate_limit", "rate_limit_now", "sync_settings"].iter().all(|field| link[*field].is_null()), "{link}");
+}
+
+#[actix_web::test]
 async fn dead_letters_are_selected_until_a_change_selects_others_or_none() {
     let fixture = Fixture::with_a_link();
     let (some, others) = (json!({ "include": ["bill*"], "exclude": ["bill-test"] }), json!({ "include": ["*"] }));

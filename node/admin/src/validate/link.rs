@@ -9,6 +9,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, LinkSpec, MAXIMUM_LINK_ENTRIES, StreamOptions, TopicPolicy};
 use causeway_core::name::Name;
 use causeway_core::objective::MAXIMUM_OBJECTIVE_SECONDS;
+use causeway_core::rate_limit::MAXIMUM_WINDOWS;
 use causeway_core::state::State;
 use causeway_core::stream::RunOptions;
 use causeway_core::topic::StartPosition;
@@ -17,7 +18,7 @@ use causeway_replication::topic_name::is_ordinary;
 use crate::http::answer::RequestFault;
 use crate::validate::Faults;
 use crate::validate::guarantee::no_queues;
-use crate::validate::stream::{about, are_one_cluster, check_start, delivery, known, rules};
+use crate::validate::stream::{SLOWEST_BYTES, about, are_one_cluster, check_start, delivery, known, rules};
 
 /// Checks a link against the committed state.
 ///
@@ -59,6 +60,7 @@ pub fn link(request: &CreateLink, view: &State, now: Timestamp) -> Result<LinkSp
     about(&mut faults, &request.about);
     objective(&mut faults, request.objective.unwrap_or_default());
     failover_rule(&mut faults, request);
+    rate_limit(&mut faults, request);
     let ends = source.zip(target).map(|(source, target)| [source, target]);
     let spec = name.zip(ends).map(|(name, ends)| request.clone().into_spec(name, ends, policies));
     faults.end(spec)
@@ -103,6 +105,28 @@ fn failover_rule(faults: &mut Faults, request: &CreateLink) {
             let message = format!("a failover rule needs {} to {} seconds here", range.start(), range.end());
             faults.add(ErrorCode::InvalidRequest, field, message);
         }
+    }
+}
+
+fn rate_limit(faults: &mut Faults, request: &CreateLink) {
+    let Some(limit) = &request.rate_limit else { return };
+    let mut check = |field: &str, messages: Option<u32>, bytes: Option<u64>| {
+        let rates = [("messages_per_second", messages.map(u64::from), 1), ("bytes_per_second", bytes, SLOWEST_BYTES)];
+        for (name, rate, least) in rates {
+            if rate.is_some_and(|rate| rate < least) {
+                let message = format!("write at least {least}, or leave it out for no limit");
+                faults.add(ErrorCode::InvalidRequest, &format!("{field}.{name}"), message);
+            }
+        }
+    };
+    check("rate_limit", limit.messages_per_second, limit.bytes_per_second);
+    for (position, window) in limit.windows.iter().enumerate().take(MAXIMUM_WINDOWS) {
+        check(&format!("rate_limit.windows[{position}]"), window.messages_per_second, window.bytes_per_second);
+    }
+    let count = limit.windows.len();
+    if count > MAXIMUM_WINDOWS {
+        let message = format!("there are {count}, and a link has at most {MAXIMUM_WINDOWS}");
+        faults.add(ErrorCode::InvalidRequest, "rate_limit.windows", message);
     }
 }
 

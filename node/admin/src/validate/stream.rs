@@ -40,8 +40,8 @@ const LONGEST_RETRIES: u32 = 24 * 3600;
 /// Maximum number of messages in a preview.
 const MOST_PREVIEWED: usize = 100;
 
-/// Minimum throttle of a stream, in bytes per second.
-const SLOWEST_BYTES: u64 = 1024;
+/// Minimum throttle of a stream or link, in bytes per second.
+pub(super) const SLOWEST_BYTES: u64 = 1024;
 
 /// Checks a new stream against the committed state.
 ///

@@ -86,6 +86,8 @@ pub(crate) struct Batcher {
     rules: Rulebook,
     writer: PropertyWriter,
     limits: Limits,
+    /// The limits without [`Self::shrink_batches`].
+    widest: Limits,
     buffers: Arc<Buffers>,
     /// True if records that cannot be copied become dead letters.
     writes_letters: bool,
@@ -122,6 +124,7 @@ impl Batcher {
             rules,
             writer,
             limits,
+            widest: limits,
             buffers,
             writes_letters: false,
             refused: None,
@@ -152,6 +155,12 @@ impl Batcher {
         self.shared = None;
         self.batch = Batch::new(self.limits.message_bytes);
         self.writer.continue_after(after_last_copy);
+    }
+
+    /// Limits further batches to a number of messages and of bytes. A single message may be larger.
+    pub(crate) fn shrink_batches(&mut self, (messages, bytes): (usize, usize)) {
+        self.limits.batch_messages = self.widest.batch_messages.min(messages);
+        self.limits.batch_bytes = self.widest.batch_bytes.min(bytes);
     }
 
     /// Sends the records below a source offset one by one, to find the one that the target refuses.

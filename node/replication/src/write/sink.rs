@@ -302,15 +302,15 @@ impl<K: Sink> TargetWriter<K> {
         self.answered_within
     }
 
-    /// Sends within the limits of the stream. A refused send gives up its turn, so that other partitions can write
-    /// before it is retried.
+    /// Sends within the limits of the stream and its link. A refused send gives up its turn, so that other partitions
+    /// can write before it is retried.
     async fn send_in_turn(
         &mut self,
         ready: &PreparedSend,
         message: &OutgoingBatch,
         lease: &LeaseGuard,
     ) -> Result<Result<SendOutcome, RequestError>, Interruption> {
-        let throttle = self.params.throttle.clone();
+        let throttle = self.params.throttle.as_ref().filter(|throttle| throttle.is_active()).cloned();
         let turn = match &throttle {
             Some(throttle) => Some(self.params.stop.unless_stopped(throttle.turn(ready.messages, ready.bytes)).await?),
             None => None,

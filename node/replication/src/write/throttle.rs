@@ -4,12 +4,14 @@
 //! runs, so no coordination is needed while messages flow. Batches are charged afterwards: a batch is sent at once, and
 //! the next one waits until the rate allows it. Partitions wait in order, and a cancelled wait costs nothing.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub(crate) use causeway_core::delivery::Throttle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
+
+use crate::write::link_throttle::{LinkThrottle, LinkTurn};
 
 const SECOND: u128 = 1_000_000_000;
 
@@ -18,6 +20,7 @@ const SECOND: u128 = 1_000_000_000;
 pub struct StreamThrottle {
     throttle: Throttle,
     maximum_tasks: Option<u32>,
+    link: Option<Arc<LinkThrottle>>,
     state: Mutex<State>,
     /// Notified when a partition has written, or when more of them may write.
     freed: Notify,
@@ -42,20 +45,48 @@ pub(crate) struct Turn<'p> {
     pace: &'p StreamThrottle,
     /// Charged time, which is returned unless the turn is used.
     price: Duration,
+    of_link: Option<LinkTurn<'p>>,
 }
 
 impl StreamThrottle {
     /// Creates the throttle of a stream; none if it has no limits.
     #[must_use]
     pub fn new(throttle: Throttle, maximum_tasks: Option<u32>) -> Option<Self> {
-        (throttle != Throttle::default() || maximum_tasks.is_some()).then(|| Self {
+        let created = Self::with(throttle, maximum_tasks, None);
+        created.has_own_limits().then_some(created)
+    }
+
+    /// Creates the throttle of a link's stream. It needs one even without limits, because its link may get one.
+    #[must_use]
+    pub fn of_link(throttle: Throttle, maximum_tasks: Option<u32>, link: Arc<LinkThrottle>) -> Self {
+        Self::with(throttle, maximum_tasks, Some(link))
+    }
+
+    fn with(throttle: Throttle, maximum_tasks: Option<u32>, link: Option<Arc<LinkThrottle>>) -> Self {
+        Self {
             throttle,
             maximum_tasks,
+            link,
             state: Mutex::new(State { share: (1, 1), writing: 0, paid_at: Instant::now() }),
             freed: Notify::new(),
             queue: tokio::sync::Mutex::default(),
             returned: Notify::new(),
-        })
+        }
+    }
+
+    /// Returns true if the stream itself has limits.
+    #[must_use]
+    pub fn has_own_limits(&self) -> bool {
+        self.throttle != Throttle::default() || self.maximum_tasks.is_some()
+    }
+
+    /// Returns true if batches need a turn. Takes no lock.
+    pub(crate) fn is_active(&self) -> bool {
+        self.has_own_limits() || self.link().is_some_and(LinkThrottle::is_limited)
+    }
+
+    pub(crate) fn link(&self) -> Option<&LinkThrottle> {
+        self.link.as_deref()
     }
 
     /// Sets the number of partitions that this node runs, and the total.
@@ -78,7 +109,12 @@ impl StreamThrottle {
                 () = self.returned.notified() => {}
             }
         }
-        turn.price = self.price(messages, bytes);
+        // Still first in the queue, so that a stream takes one place in that of its link, however many partitions wait.
+        if let Some(link) = self.link().filter(|link| link.is_limited()) {
+            turn.of_link = Some(link.turn(messages, bytes).await);
+        }
+        let share = self.lock().share;
+        turn.price = price(self.throttle, share, messages, bytes);
         self.lock().paid_at = Instant::now() + turn.price;
         turn
     }
@@ -92,25 +128,11 @@ impl StreamThrottle {
                     self.maximum_tasks.map(|tasks| (u64::from(tasks) * u64::from(own) / u64::from(all)).max(1));
                 if allowed.is_none_or(|allowed| u64::from(state.writing) < allowed) {
                     state.writing = state.writing.saturating_add(1);
-                    return Turn { pace: self, price: Duration::ZERO };
+                    return Turn { pace: self, price: Duration::ZERO, of_link: None };
                 }
             }
             self.freed.notified().await;
         }
-    }
-
-    /// Time that a batch of this size takes at the allowed rate.
-    fn price(&self, messages: i64, bytes: usize) -> Duration {
-        let (own, all) = self.lock().share;
-        let Throttle { messages_per_second, bytes_per_second } = self.throttle;
-        let time = |amount: u128, rate: Option<u64>| {
-            let nanoseconds = rate.map(|rate| {
-                (amount * SECOND * u128::from(all)).checked_div(u128::from(rate) * u128::from(own)).unwrap_or(SECOND)
-            });
-            Duration::from_nanos(u64::try_from(nanoseconds.unwrap_or(0)).unwrap_or(u64::MAX))
-        };
-        let of_messages = time(u128::try_from(messages).unwrap_or(0), messages_per_second.map(u64::from));
-        of_messages.max(time(u128::try_from(bytes).unwrap_or(u128::MAX >> 64), bytes_per_second))
     }
 
     /// A poisoned lock is harmless, because no operation can leave the state invalid.
@@ -119,10 +141,26 @@ impl StreamThrottle {
     }
 }
 
+/// Time that a batch of this size takes at a node's share of the allowed rate.
+pub(super) fn price(throttle: Throttle, (own, all): (u32, u32), messages: i64, bytes: usize) -> Duration {
+    let Throttle { messages_per_second, bytes_per_second } = throttle;
+    let time = |amount: u128, rate: Option<u64>| {
+        let nanoseconds = rate.map(|rate| {
+            (amount * SECOND * u128::from(all)).checked_div(u128::from(rate) * u128::from(own)).unwrap_or(SECOND)
+        });
+        Duration::from_nanos(u64::try_from(nanoseconds.unwrap_or(0)).unwrap_or(u64::MAX))
+    };
+    let of_messages = time(u128::try_from(messages).unwrap_or(0), messages_per_second.map(u64::from));
+    of_messages.max(time(u128::try_from(bytes).unwrap_or(u128::MAX >> 64), bytes_per_second))
+}
+
 impl Turn<'_> {
     /// Confirms that the batch was written.
     pub(crate) fn used(mut self) {
         self.price = Duration::ZERO;
+        if let Some(turn) = self.of_link.take() {
+            turn.used();
+        }
     }
 }
 

@@ -209,6 +209,8 @@ pub(crate) mod tests {
             dead_letters: Selection::default(),
             objective: Default::default(),
             failover_rule: None,
+            rate_limit: Default::default(),
+            sync_settings: Default::default(),
         }
     }
 

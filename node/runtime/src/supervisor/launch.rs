@@ -107,7 +107,7 @@ pub struct Launch {
     pub progress: Arc<ProgressCell>,
     /// Held while a batch is in flight to the target queue.
     pub target_lock: Arc<Mutex<()>>,
-    /// Rate limit of the stream.
+    /// Rate limits of the stream and its link.
     pub throttle: Option<Arc<StreamThrottle>>,
     pub stop: StopSignal,
     /// Permission to send. Taken before `committed` was read.

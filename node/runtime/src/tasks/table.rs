@@ -82,6 +82,10 @@ pub const PEER_STATUS: Restarted =
 pub const REFUSAL_AUDIT: Restarted =
     Restarted { name: "refusal_audit", effect: "refused connections to instances are missing in the audit trail" };
 
+/// Syncs the settings of links that ask for it.
+pub const SETTINGS_SYNC: Restarted =
+    Restarted { name: "settings_sync", effect: "links do not keep the settings of their standbys in step" };
+
 /// Asks for the ends of source queues that nobody reads.
 pub const SOURCE_ENDS: Restarted = Restarted {
     name: "source_ends",

@@ -1,11 +1,14 @@
 //! Arguments of `causeway link ...`.
 
+use causeway_api::rate_limit::RateWindow;
 use causeway_core::link::Pattern;
 use causeway_core::queue_part::QueuePart;
+use causeway_core::settings_sync::SettingsSync;
 use clap::{Args, Subcommand};
 
 use crate::cli::args::Change;
 use crate::cli::args::stream::{Chosen, WholeOptions};
+use crate::cli::link_limit;
 use crate::cli::parse;
 use crate::cli::parse::StartArgument;
 
@@ -326,6 +329,23 @@ pub struct SelectionOptions {
     /// With --fail-over-after: only if copying was at most this far behind
     #[arg(long, value_name = "SECONDS")]
     pub maximum_loss: Option<u32>,
+    /// Copy at most so many messages a second, over all topics and nodes; 0 for no limit
+    #[arg(long, value_name = "MESSAGES")]
+    pub messages_per_second: Option<u32>,
+    /// Copy at most so many bytes a second, over all topics and nodes; 0 for no limit
+    #[arg(long, value_name = "BYTES")]
+    pub bytes_per_second: Option<u64>,
+    /// Other limits at certain times, as 'mon-fri 09:00-18:00 +08:00 messages=500 bytes=1000000'; repeatable, and all
+    /// together replace those before
+    #[arg(long = "rate-window", value_name = "WINDOW", value_parser = link_limit::window)]
+    pub rate_windows: Vec<RateWindow>,
+    /// Remove all windows
+    #[arg(long, conflicts_with = "rate_windows")]
+    pub no_rate_windows: bool,
+    /// What the link keeps in step at the standby by itself: none, settings, users (with settings and rights) or
+    /// users-without-tls
+    #[arg(long, value_name = "WHAT", value_parser = parse::word::<SettingsSync>)]
+    pub sync_settings: Option<SettingsSync>,
     /// Description of the link
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
