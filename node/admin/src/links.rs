@@ -9,7 +9,7 @@ pub(crate) mod failover_rule;
 pub mod groups;
 mod majority;
 pub mod metrics;
-pub mod monitor;
+pub(crate) mod monitor;
 pub(crate) mod objective;
 pub mod operations;
 pub(crate) mod readiness;

@@ -6,6 +6,7 @@ pub(crate) mod event_nonces;
 pub(crate) mod exposures;
 pub mod history;
 pub(crate) mod looks;
+pub mod monitor;
 pub(crate) mod nonces;
 
 use std::collections::BTreeMap;
@@ -39,11 +40,11 @@ use crate::http::answer::Error;
 use crate::http::auth::{Credentials, Gate};
 use crate::http::identity::Identity;
 use crate::http::quota;
-use crate::links::monitor::LinkMonitor;
 use crate::settings::ConsoleSettings;
 use crate::state::exposures::Exposures;
 use crate::state::history::History;
 use crate::state::looks::Snapshots;
+use crate::state::monitor::LinkMonitor;
 use crate::state::nonces::Nonces;
 
 /// The parked message that was tried last, by stream. The next replay continues behind it.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use causeway_admin::links::metrics;
-use causeway_admin::links::monitor::LinkMonitor;
+use causeway_admin::state::monitor::LinkMonitor;
 use causeway_core::name::Name;
 use causeway_otlp::{Exporter, Figures};
 use causeway_replication::clock;

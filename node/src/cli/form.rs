@@ -66,7 +66,7 @@ pub fn form(arguments: &FormArguments, shared: &Shared, screen: &mut Screen) -> 
     })
 }
 
-/// Removes the access that Kubernetes gives to a pod's `fsGroup` when it mounts a volume. The node would refuse the key.
+/// Removes the access that Kubernetes gives to a pod's `fsGroup` at each mount. The node would refuse the key.
 fn protect_key(directory: &Path) -> Result<(), Failure> {
     let key = directory.join(KEY_FILE);
     if !fs::symlink_metadata(&key).is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o070 != 0) {

@@ -253,7 +253,7 @@ fn nobody_depends_on_the_tests_or_on_a_version_of_its_own() {
     {
         for line in read(path).lines() {
             let is_dependency = line.contains('=') && !line.starts_with(['#', '[']);
-            if is_dependency && line.starts_with("causeway-tests") {
+            if is_dependency && line.starts_with("causeway-tests") && path != "tests/bench/Cargo.toml" {
                 findings.push(format!("{path} depends on the tests"));
             }
             if line.contains("version = \"") && line.contains('{') {

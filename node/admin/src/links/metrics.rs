@@ -19,8 +19,9 @@ use causeway_runtime::telemetry::scrape::STATES;
 use causeway_runtime::telemetry::{Series, names};
 
 use crate::links::by_link;
-use crate::links::monitor::{LinkMonitor, Measurement, reports};
+use crate::links::monitor::reports;
 use crate::links::objective::{Loss, protects};
+use crate::state::monitor::{LinkMonitor, Measurement};
 
 /// Maximum number of consumer groups of a link with a series of their own.
 const MOST_GROUPS: usize = 20;
@@ -129,4 +130,4 @@ fn number(count: usize) -> f64 {
 
 #[cfg(test)]
 #[path = "metrics_tests.rs"]
-pub(super) mod tests;
+pub(crate) mod tests;
