@@ -165,6 +165,7 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
         include_str!("streams/retired_queues.rs"),
         include_str!("streams/partitions.rs"),
         include_str!("streams/rules.rs"),
+        include_str!("cluster/ready.rs"),
         include_str!("cluster/status.rs"),
         include_str!("cluster/upgrade.rs"),
         include_str!("users.rs"),

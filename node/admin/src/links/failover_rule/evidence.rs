@@ -63,6 +63,7 @@ pub(super) fn has_observer<'a>(view: &State, link: &Link, nodes: impl Iterator<I
 
 #[cfg(test)]
 mod tests {
+    use causeway_core::command::Command;
     use causeway_core::failover_rule::FailoverRule;
 
     use super::*;
@@ -74,10 +75,12 @@ mod tests {
     const LOST: Seen = Some([Observation::Silent(60), Observation::Answers]);
 
     fn obstacle(regions: [&str; 3], seen: [Seen; 3], (loss, standstill): (Option<u64>, u64)) -> Option<String> {
-        let mut view = State::clone(&Fixture::with_a_link().cluster.view_now());
+        let fixture = Fixture::with_a_link();
+        fixture.cluster.apply(Command::NodeStarted { node: NodeId(1), name: name("one"), region: name("hohhot") });
+        let mut view = State::clone(&fixture.cluster.view_now());
         let mut link = view.links[&name("dr")].clone();
         link.spec.failover_rule = Some(FailoverRule { after_seconds: 60, maximum_loss_seconds: 10 });
-        let (first, mut reports) = (view.nodes.values().next().unwrap().clone(), BTreeMap::new());
+        let (first, mut reports) = (view.nodes[&NodeId(1)].clone(), BTreeMap::new());
         for ((id, region), seen) in (1..).map(NodeId).zip(regions).zip(seen) {
             let mut node = first.clone();
             (node.name, node.region) = (name(&format!("node-{id}")), name(region));
