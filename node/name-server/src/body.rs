@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 /// Broker of the only queue in a route without usable queues. It has no address.
 ///
-/// Consumers of Java and C++ fail to rebalance over no queue at all, and then keep the ones that they have.
+/// Consumers of Java fail to rebalance over no queue at all, and then keep the ones that they have.
 const PLACEHOLDER: &str = "(switchover)";
 
 /// Queues that a client may use, if the topic's own permission allows it.

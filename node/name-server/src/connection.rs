@@ -10,8 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::instances::Instances;
-use crate::list;
 use crate::router::{Answer, Client, Refusal, Router};
+use crate::{agent, list};
 
 /// Maximum size of a request. A signed route request has less than a kilobyte.
 const MAXIMUM_REQUEST_BYTES: usize = 8 * 1024;
@@ -37,8 +37,14 @@ pub(crate) async fn serve(
     let mut received = BytesMut::new();
     let mut deadline = Instant::now() + IDLE_TIMEOUT;
     loop {
-        if received.starts_with(list::METHOD) {
-            if let Some(response) = list::respond(&received, addresses) {
+        let is_agent = received.starts_with(agent::COMMAND);
+        if is_agent || received.starts_with(list::METHOD) {
+            let response = if is_agent {
+                agent::respond(&received, &router.instances)
+            } else {
+                list::respond(&received, addresses)
+            };
+            if let Some(response) = response {
                 return write(&mut socket, &response).await;
             }
             if received.len() > MAXIMUM_REQUEST_BYTES {
@@ -71,6 +77,7 @@ async fn answer(
         return Ok(true);
     }
     client.asks_again = matches!(language, Language::Java | Language::Cpp);
+    client.needs_real_queues = language == Language::Cpp;
     let topic = asked.fields.get("topic").filter(|topic| (1..=MAXIMUM_TOPIC_BYTES).contains(&topic.len()));
     let answer = match topic {
         _ if asked.code != request::GET_ROUTEINFO_BY_TOPIC => None,

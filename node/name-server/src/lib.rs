@@ -3,12 +3,13 @@
 //!
 //! ```text
 //!   listener -> connection -> router -> placement (the instance of a topic)
-//!                  |            |-> handover (keeps the order of a producer that moves)
+//!                  |-> agent    |-> handover (keeps the order of a producer that moves)
 //!                  '-> list     '-> instances (routes and queue ends) -> body (the route for the client)
 //! ```
 //!
 //! It changes nothing, neither at brokers nor in the replicated state. ADR 24 has the reasons for its rules.
 
+mod agent;
 mod body;
 mod connection;
 mod handover;

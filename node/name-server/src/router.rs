@@ -62,6 +62,9 @@ pub(crate) struct Client {
     address: SocketAddr,
     /// True if its producers ask for the route at each send while it has no writable queue.
     pub(crate) asks_again: bool,
+    /// True if its consumers must not get a queue without an address: those of C++ 1.x then deadlock, because they
+    /// update their routes while they rebalance.
+    pub(crate) needs_real_queues: bool,
     /// True if the last answer changed the queues of its consumers.
     pub(crate) must_rebalance: bool,
     /// True if it consumes with a group that has no offsets at the standby.
@@ -80,7 +83,14 @@ struct Told {
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, asks_again: false, must_rebalance: false, stays: false, topics: BTreeMap::new() }
+        Self {
+            address,
+            asks_again: false,
+            needs_real_queues: false,
+            must_rebalance: false,
+            stays: false,
+            topics: BTreeMap::new(),
+        }
     }
 
     fn note(&mut self, topic: &str, part: &Part, handover: Option<Handover>) {
@@ -173,6 +183,7 @@ impl<I: Instances> Router<I> {
         }
         let handover = handover.and_then(Option::take).or_else(|| left.map(Handover::begin));
         part.queues = match phase {
+            Phase::Pausing if client.needs_real_queues => Queues::Readable,
             Phase::Pausing => Queues::None,
             _ if handover.is_some() => Queues::Readable,
             _ => Queues::All,

@@ -206,6 +206,37 @@ fn a_switchover_takes_all_queues_until_the_target_is_open() {
 }
 
 #[test]
+fn consumers_of_cpp_keep_their_queues_during_a_switchover() {
+    run(async |world| {
+        world.step(OperationStep::Closing, 60);
+        assert_eq!(world.connect("CPP").route(TOPIC).await, "a 4");
+    });
+}
+
+#[test]
+fn an_agent_check_names_the_open_instance_or_leaves_the_state_as_it_is() {
+    run(async |world| {
+        let both = async || {
+            world.connect("").get(b"primary dr qingdao\n").await
+                + &world.connect("").get(b"primary dr hohhot\r\n").await
+        };
+        assert_eq!(both().await, "ready\nmaint\n");
+        for (step, seconds) in [(OperationStep::Closing, 60), (OperationStep::Draining, 0), (OperationStep::Opening, 0)]
+        {
+            world.step(step, seconds);
+            assert_eq!(both().await, "maint\nmaint\n");
+        }
+        world.switch();
+        assert_eq!(both().await, "maint\nready\n");
+        for wrong in [&b"primary dr\n"[..], b"primary other hohhot\n", b"primary dr beijing\n", b"primary \xff x\n"] {
+            assert!(world.connect("").get(wrong).await.starts_with("# "));
+        }
+        world.has_majority.set(false);
+        assert_eq!(both().await, "# this node has no majority\n".repeat(2));
+    });
+}
+
+#[test]
 fn a_producer_that_was_not_paused_waits_for_its_copies() {
     for language in ["JAVA", "CPP"] {
         run(async |world| {

@@ -28,6 +28,11 @@ pub fn client_jars() -> PathBuf {
     fetch("client-5.5.0", include_str!("../../brokers/client-5.5.0.xml"))
 }
 
+/// Folder with the jars of Apache's Java client for gRPC. Fetches them the first time.
+pub fn grpc_client_jars() -> PathBuf {
+    fetch("client-java-5.2.0", include_str!("../../brokers/client-java-5.2.0.xml"))
+}
+
 /// Folder with the jars below the Java SDKs of Alibaba Cloud. Fetches them the first time.
 pub fn sdk_jars() -> PathBuf {
     fetch("tea-openapi-0.3.15", include_str!("../../brokers/tea-openapi-0.3.15.xml"))

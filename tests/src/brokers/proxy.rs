@@ -96,6 +96,8 @@ impl Proxy {
             "remotingListenPort": self.ports.at(1),
         });
         let mut set = |name: &str, value: Value| text[name] = value;
+        // Otherwise its routes lead past a load balancer with another port.
+        set("useEndpointPortFromRequest", json!(true));
         // Without certificates, a proxy makes two at its start, for several seconds of processor time.
         let tls = self.shared.tls.clone().unwrap_or_else(|| TlsFiles::create(&self.home.join("tls")));
         set("tlsTestModeEnable", json!(false));

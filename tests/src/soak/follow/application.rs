@@ -8,12 +8,15 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 
 use super::journal::Journal;
-use crate::brokers::{Version, broker_jars, client_jars};
+use crate::brokers::{Version, broker_jars, client_jars, grpc_client_jars};
 use crate::process::Process;
 use crate::{java, python};
 
 /// Timeout for anything that an application is expected to do.
 const TIMEOUT: Duration = Duration::from_secs(240);
+
+const REMOTING: (&str, &str) = ("Follow", include_str!("../../../java/Follow.java"));
+const GRPC: (&str, &str) = ("FollowGrpc", include_str!("../../../java/FollowGrpc.java"));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
@@ -25,6 +28,8 @@ pub enum Kind {
     QuickJava,
     Go,
     Python,
+    /// Java 5.2.0 for gRPC, through HAProxy
+    Grpc,
 }
 
 impl Kind {
@@ -35,6 +40,7 @@ impl Kind {
             Self::QuickJava => "Java 5.5.0, intervals of 1 s",
             Self::Go => "Go 2.1.2",
             Self::Python => "Python 0.4.4 (C++)",
+            Self::Grpc => "Java 5.2.0, gRPC",
         }
     }
 
@@ -52,7 +58,7 @@ pub struct Application {
 }
 
 impl Application {
-    /// `list` is the `host:port` of a node's name server.
+    /// `list` is the `host:port` of a node's name server, or the endpoint for gRPC.
     pub fn start(kind: Kind, list: &str, folder: &Path) -> Self {
         let name = kind.name();
         let (journal, log) = (folder.join(&name), folder.join(format!("{name}.log")));
@@ -63,8 +69,9 @@ impl Application {
             Process::start(&name, command, &log)
         };
         let process = match kind {
-            Kind::Java | Kind::QuickJava => start(java("follow", &client_jars(), folder)),
-            Kind::OldJava => start(java("follow-4.9", &broker_jars(Version::V4_9_7), folder)),
+            Kind::Java | Kind::QuickJava => start(java("follow", REMOTING, &client_jars(), folder)),
+            Kind::OldJava => start(java("follow-4.9", REMOTING, &broker_jars(Version::V4_9_7), folder)),
+            Kind::Grpc => start(java("follow-grpc", GRPC, &grpc_client_jars(), folder)),
             Kind::Go => start(go(folder)),
             Kind::Python => python::start("follow.py", include_str!("../../../python/follow.txt"), &arguments, &log),
         };
@@ -100,11 +107,11 @@ impl Application {
     }
 }
 
-fn java(name: &str, jars: &Path, home: &Path) -> Command {
-    let classes = java::compiled(name, &[("Follow.java", include_str!("../../../java/Follow.java"))], jars);
+fn java(name: &str, (class, source): (&str, &str), jars: &Path, home: &Path) -> Command {
+    let classes = java::compiled(name, &[(&format!("{class}.java"), source)], jars);
     let mut command = Command::new("java");
     command.args(java::SMALL_JVM).arg(format!("-Duser.home={}", home.display()));
-    command.arg("-cp").arg(format!("{}:{}/*", classes.display(), jars.display())).arg("Follow");
+    command.arg("-cp").arg(format!("{}:{}/*", classes.display(), jars.display())).arg(class);
     command
 }
 

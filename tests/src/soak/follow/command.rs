@@ -1,4 +1,4 @@
-//! `causeway-soak follow`: three nodes, five applications, three moves.
+//! `causeway-soak follow`: three nodes, six applications, three moves.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::account::cost;
 use super::application::{Application, Kind};
+use super::balancer::Balancer;
 use super::journal::Journal;
 use super::regions::{self, Move, Moved, Regions, TIMEOUT, name_server, wait_followed};
 use crate::members::Members;
@@ -19,6 +20,10 @@ use crate::soak::links::fixture::{Progress, now};
 
 /// Time of undisturbed work before a move and after it.
 const STEADY: Duration = Duration::from_secs(15);
+
+/// Messages that the last requests of gRPC consumers may pop at the instance that they left. It delivers them again
+/// when the group returns.
+const LEFT_BEHIND: usize = 16;
 
 #[derive(Debug, Clone, Args)]
 pub(in crate::soak) struct Options {
@@ -39,16 +44,23 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     let list: Vec<String> = (0..3).map(|place| format!("127.0.0.1:{}", ports.at(place))).collect();
     let mut members = Members::found_each(&folder, &["local"; 3], |place, _| name_server(&list[place], &list));
     let mut regions = Regions::start(members.node(2), kinds);
-    let mut applications: Vec<_> = kinds.iter().map(|kind| Application::start(*kind, &list[2], &folder)).collect();
+    let balancer = kinds.contains(&Kind::Grpc).then(|| Balancer::start(regions.start_proxies(), &list, &folder));
+    let address = |kind| balancer.as_ref().filter(|_| kind == Kind::Grpc).map_or(list[2].clone(), Balancer::endpoint);
+    let mut applications: Vec<_> =
+        kinds.iter().map(|kind| Application::start(*kind, &address(*kind), &folder)).collect();
     applications.iter_mut().for_each(|application| regions.wait_ready(application));
     let mut moves = Vec::new();
     for how in options.route_seconds.iter().map(|seconds| Move::Switchover(*seconds)).chain([Move::Failover]) {
         progress("waiting until the link syncs the offsets of all groups to the standby");
-        let is_there = |group: &&Value| group["home"] == regions::name(regions.primary) || group["name"] == "python";
+        let is_there = |group: &&Value| {
+            kinds.iter().any(|kind| group["name"] == kind.name())
+                && (group["home"] == regions::name(regions.primary) || group["name"] == "python")
+        };
         members.node(2).wait_for("/v1/links/dr/groups", "all groups to be at the primary", TIMEOUT, |groups| {
             groups["items"].as_array().is_some_and(|groups| groups.iter().filter(is_there).count() == kinds.len())
         });
         sleep(STEADY);
+        let groups = members.node(2).get("/v1/links/dr/groups");
         progress(&format!("{how:?}"));
         if how == Move::Failover {
             members.kill9(0);
@@ -59,7 +71,7 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
         sleep(STEADY);
         let journals: Vec<_> =
             applications.iter().map(|application| (application.kind, application.journal())).collect();
-        moves.push(judge(&moved, &journals, moves.is_empty()));
+        moves.push(judge(&moved, &journals, &groups, moves.is_empty()));
         println!("{}", moves.last().unwrap().0);
     }
     progress("starting the lost brokers");
@@ -79,14 +91,14 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     if !broken.is_empty() {
         return ExitCode::FAILURE;
     }
-    drop((applications, members));
+    drop((applications, balancer, members));
     std::fs::remove_dir_all(folder).unwrap();
     progress("every promise was kept");
     ExitCode::SUCCESS
 }
 
-/// The report of a move, and its broken promises.
-fn judge(moved: &Moved, journals: &[(Kind, Journal)], is_first: bool) -> (String, Vec<String>) {
+/// The report of a move, and its broken promises. `groups` is the link's list of groups before it.
+fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value, is_first: bool) -> (String, Vec<String>) {
     let seconds = |milliseconds: i64| format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100);
     let mut text = match moved.how {
         Move::Switchover(seconds) => format!("### Switchover with `--route-seconds {seconds}`"),
@@ -100,12 +112,16 @@ fn judge(moved: &Moved, journals: &[(Kind, Journal)], is_first: bool) -> (String
         "consumers moved after",
         "their longest pause",
         "repeated",
+        "announced",
     ]);
     let mut broken = Vec::new();
     for (kind, journal) in journals {
         let (title, cost) = (kind.title(), cost(journal, moved, now()));
         let [producer, pause, consumers, silence] =
             [cost.producer, cost.pause, cost.consumers, cost.silence].map(seconds);
+        let group =
+            groups["items"].as_array().and_then(|groups| groups.iter().find(|group| group["name"] == kind.name()));
+        let announced = group.and_then(|group| group["repeated_messages"].as_u64()).expect("the link knows the group");
         table.row(&[
             title.to_owned(),
             producer,
@@ -114,11 +130,15 @@ fn judge(moved: &Moved, journals: &[(Kind, Journal)], is_first: bool) -> (String
             consumers,
             silence,
             grouped(cost.repeated),
+            grouped(announced),
         ]);
-        let is_exact = matches!(moved.how, Move::Switchover(60..));
+        // The balancer also closes a connection between a delivery and its acknowledgement, and Python reads the old
+        // instance until it moves.
+        let is_exact = matches!(moved.how, Move::Switchover(60..)) && !matches!(kind, Kind::Grpc | Kind::Python);
+        let allowed = usize::try_from(announced).unwrap() + if *kind == Kind::Grpc { LEFT_BEHIND } else { 0 };
         // Its consumers stay connected to the instance that they left, so no offsets are synced to there.
         let is_stale = *kind == Kind::Python && !is_first;
-        if !is_stale && (!cost.unexpected.is_empty() || is_exact && cost.across > 0) {
+        if !is_stale && (cost.unexpected.len() > allowed || is_exact && cost.across > 0) {
             broken.push(format!("{title} got more again than predicted in {moved:?}: {cost:?}"));
         }
     }

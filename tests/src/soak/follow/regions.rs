@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::application::{Application, Kind};
 use super::journal::TARGET_OFFSET;
-use crate::brokers::{Cluster, ClusterSettings, MASTERS, Version};
+use crate::brokers::{Cluster, ClusterSettings, MASTERS, Proxy, Version};
 use crate::java::{self, Numbered};
 use crate::members::succeeded;
 use crate::scenario::node::{NewStream, Node, NodeSettings};
@@ -78,6 +78,11 @@ impl Regions {
             link["figures"]["stream_states"]["running"] == kinds.len()
         });
         Self { source, target, primary: Site::Source }
+    }
+
+    /// Starts a proxy of the source and one of the target.
+    pub fn start_proxies(&self) -> [Proxy; 2] {
+        [&self.source, &self.target].map(Cluster::start_proxy)
     }
 
     /// Waits until an application works at the source, and its group has offsets in all queues of the target.
