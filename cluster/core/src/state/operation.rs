@@ -29,9 +29,10 @@ impl State {
         if link.both_ways_since.is_none() {
             return Vec::new();
         }
-        let back: Vec<&Stream> = self.selected_streams_from(link, &link.spec.target).collect();
+        let back = self.selected_streams_from(link, &link.spec.target);
+        let back: BTreeSet<&str> = back.map(|stream| stream.spec.source.topic.as_str()).collect();
         let there = self.selected_streams_from(link, &link.spec.source);
-        let lacks = there.filter(|stream| !back.iter().any(|back| back.spec.source == stream.spec.target));
+        let lacks = there.filter(|stream| !back.contains(stream.spec.target.topic.as_str()));
         let reversed = lacks.filter_map(|stream| {
             let topic = stream.link.as_ref()?.topic.clone();
             Some(FoundTopic { topic, source: stream.spec.target.clone(), target: stream.spec.source.clone() })

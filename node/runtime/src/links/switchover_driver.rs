@@ -97,9 +97,14 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            Some((id, memory)) = steps.next() => {
-                busy.remove(&id);
-                memories.insert(id, memory);
+            Some((link, memory)) = steps.next() => {
+                let link: Link = link;
+                busy.remove(&link.id);
+                memories.insert(link.id, memory);
+                // Nobody can send between two steps, so the next one begins at once.
+                if driver.proposer.view().link_by_id(link.id).is_some_and(|now| step_of(now) != step_of(&link)) {
+                    ticks.reset_immediately();
+                }
             }
             _ = ticks.tick() => {
                 let view = driver.proposer.view();
@@ -110,11 +115,19 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
                     busy.insert(link.id);
                     let (memory, driver, view) = (memories.remove(&link.id), &driver, Arc::clone(&view));
                     let memory = memory.unwrap_or_default();
-                    steps.push(async move { (link.id, driver.go_on(&view, &link, memory).await) });
+                    steps.push(async move {
+                        let memory = driver.go_on(&view, &link, memory).await;
+                        (link, memory)
+                    });
                 }
             }
         }
     }
+}
+
+/// Current step of a link's operation, and its start.
+fn step_of(link: &Link) -> Option<(OperationStep, Timestamp)> {
+    link.operation.as_ref().map(|operation| (operation.step, operation.since))
 }
 
 /// Node that drives a link's operation; `None` if there is no operation.
@@ -177,10 +190,10 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     /// True if the step that an attempt started with is still the current one, and this node still drives it.
     pub(super) fn is_current(&self, link: &Link) -> bool {
         let now = self.proposer.view();
-        let step = |link: &Link| link.operation.as_ref().map(|operation| (operation.step, operation.since));
         let current = now.links.get(&link.spec.name).filter(|current| current.id == link.id);
         self.lease.is_valid_now()
-            && current.is_some_and(|current| step(current) == step(link) && conductor(&now, current) == Some(self.me))
+            && current
+                .is_some_and(|current| step_of(current) == step_of(link) && conductor(&now, current) == Some(self.me))
     }
 
     async fn close(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
