@@ -6,7 +6,8 @@
 //! - Consumer groups: [`groups`] (compares offsets at both ends), `way_back` (messages produced at the target),
 //!   [`pops`] (popped but unacknowledged messages), [`offset_translator`], [`offset_sync`] with `offset_policy`,
 //!   [`written_offsets`] (committed record), `turns` (order of the groups), `shared_queues`, `group_creation` and
-//!   [`offsets`] (writes offsets to the target), [`group_names`] (namespaces), [`drills`] (rehearse a failover).
+//!   [`offsets`] (writes offsets to the target), `failure_log`, [`group_names`] (namespaces), [`drills`] (rehearse a
+//!   failover).
 //! - Both: `rounds` (repeats the work of each link, independently of the others).
 //! - Failover: [`switchover_driver`] with `opening`, [`delayed`] (delayed messages), [`fence`] (blocks producers
 //!   through access control), [`standby`] (readiness), [`drift`] (settings that the standby lacks), [`stage_timer`]
@@ -16,6 +17,7 @@ pub mod board;
 pub mod delayed;
 pub mod drift;
 pub mod drills;
+mod failure_log;
 pub mod fence;
 mod group_creation;
 pub mod group_names;

@@ -40,6 +40,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::connections::ClientPool;
 use crate::links::board::{GroupRemarks, LinkBoard};
+use crate::links::failure_log::FailureLog;
 use crate::links::group_creation::{GroupCreation, KnownGroups};
 use crate::links::groups::{Ends, Scope, TargetOffsets, TopicQueue, look};
 use crate::links::offset_policy::{Judgement, Noted, Notes, first_homes, judge, noted_now};
@@ -82,6 +83,7 @@ struct SyncState {
     /// Reason why the queues of some brokers are left out.
     absent: Option<String>,
     remarks: GroupRemarks,
+    log: FailureLog,
 }
 
 /// Offsets of a group to write, by topic.
@@ -169,7 +171,7 @@ async fn sync<P: Proposer + Sync>(keeping: &Keeping<P>, id: LinkId, mut memories
             let waiting = memory.turns.waiting.iter().filter_map(|group| before.get_key_value(group));
             memory.remarks.failures.extend(waiting.map(|(group, why)| (group.clone(), why.clone())));
             memory.remarks.waiting = memory.turns.waiting.clone();
-            tell(&link.spec.name, &before, &memory.remarks.failures);
+            memory.log.note(&link.spec.name, &memory.remarks.failures);
             (way.0.clone(), memory)
         }
     });
@@ -188,16 +190,6 @@ async fn sync<P: Proposer + Sync>(keeping: &Keeping<P>, id: LinkId, mut memories
 #[must_use]
 pub fn keeps_groups(link: &Link) -> bool {
     link.desired == DesiredState::Running && !link.spec.groups.include.is_empty()
-}
-
-/// Logs problems that are new, and those that are gone.
-fn tell(link: &Name, before: &BTreeMap<String, String>, now: &BTreeMap<String, String>) {
-    for (group, why) in now.iter().filter(|(group, why)| before.get(*group) != Some(why)) {
-        tracing::warn!(%link, group, %why, "failed to sync consumer group offsets");
-    }
-    for group in before.keys().filter(|group| !now.contains_key(*group)) {
-        tracing::info!(%link, group, "consumer group offsets are synced again");
-    }
 }
 
 struct Visitor<'a, P> {
