@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Instant;
 
+use causeway_tests::brokers::admin::TopicSettings;
 use causeway_tests::brokers::{Access, Cluster, MASTERS, Version};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java;
@@ -175,4 +176,14 @@ fn messages_that_only_a_lost_cluster_had_are_copied_on_request() {
     assert_eq!(consumed(&fixture.source.access(), None), (ORDERS + 50..ORDERS + 60).collect::<Vec<_>>());
     fixture.node.wait_through("dr.orders", i64::try_from(ORDERS + 60).unwrap() / 2);
     assert_same(&fixture, ORDERS + 60);
+
+    // As after an election of a master that missed the switchover.
+    let topics_check = || {
+        let readiness = fixture.node.get(&format!("{LINK}/readiness"));
+        readiness["checks"].as_array().unwrap().iter().find(|check| check["subject"] == "topics").unwrap().to_string()
+    };
+    assert!(!topics_check().contains("cannot write"));
+    let closed = TopicSettings { permission: 4, ..TopicSettings::new(SOURCE, QUEUES / MASTERS) };
+    fixture.source.admin().create_topic_with(&closed);
+    assert!(topics_check().contains("producers cannot write to 1 topic at source: orders"), "{}", topics_check());
 }

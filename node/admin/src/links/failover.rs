@@ -35,8 +35,8 @@ pub(super) struct Findings {
     /// Brokers of the primary that do not respond; none if no broker does.
     silent_at_primary: Option<BTreeSet<String>>,
     pub(super) silent_at_standby: BTreeSet<String>,
-    /// True if the standby may have messages of its own that the link does not copy back yet.
-    was_open: bool,
+    /// Result of [`was_open`].
+    was_open: Option<bool>,
 }
 
 pub(super) async fn failover(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
@@ -81,11 +81,13 @@ pub(crate) fn loss(
     (lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs()), lag_messages)
 }
 
-/// Returns true if the standby may have messages of its own that the link does not copy back yet.
-pub(crate) async fn was_open(context: &AdminContext, view: &State, link: &Link) -> bool {
-    // If that is not known, reading too much is better than leaving messages behind.
-    !link.copies_both_ways()
-        && standby::look(&context.instances, view, link).await.map_or(true, |found| !found.open.is_empty())
+/// Returns true if the standby is open, and the link does not copy its messages back yet. If that is not known, copy
+/// them back all the same: reading too much is better than leaving messages behind.
+pub(crate) async fn was_open(context: &AdminContext, view: &State, link: &Link) -> Option<bool> {
+    if link.copies_both_ways() {
+        return Some(false);
+    }
+    standby::look(&context.instances, view, link).await.ok().map(|found| !found.open.is_empty())
 }
 
 /// Command that has to precede the failover to an open standby. None while an upgrade is not finished, which must not
@@ -131,7 +133,7 @@ impl Findings {
     }
 
     pub(super) fn copy_back(&self, view: &State, link: &Link) -> Option<Command> {
-        copy_back(view, &link.spec.name).filter(|_| self.was_open)
+        copy_back(view, &link.spec.name).filter(|_| self.was_open != Some(false))
     }
 
     pub(super) fn effects(&self, view: &State, link: &Link) -> Vec<String> {
@@ -156,9 +158,11 @@ impl Findings {
             format!("{from} would be closed to them as soon as it answers"),
             format!("what only {from} has would wait there: causeway link divergence {}", link.spec.name),
         ];
-        if self.copy_back(view, link).is_some() {
+        if self.was_open.is_none() {
+            effects.push(format!("whether topics of {to} are open already is not known: they are treated as open"));
+        } else if self.copy_back(view, link).is_some() {
             effects.push(format!("topics of {to} are open already: all that was produced there would be copied back"));
-        } else if self.was_open {
+        } else if self.was_open == Some(true) {
             effects.push(format!(
                 "topics of {to} are open already: what was produced there more than ten minutes ago is copied back \
                  only if you finish the upgrade of the cluster first"

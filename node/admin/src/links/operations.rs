@@ -96,7 +96,9 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
         let mut effects = vec![
             format!("{topics} at {from} would stop taking messages"),
             format!("after {route_seconds} s, and when everything is copied, {to} would be opened to producers"),
-            format!("until then producers can send nowhere; start them at {to} when it is open"),
+            format!(
+                "until then producers cannot send; start those that do not follow the link at {to} when it is open"
+            ),
             "from then on messages are copied both ways".to_owned(),
         ];
         effects.splice(1..1, fence);

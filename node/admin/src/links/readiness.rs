@@ -32,16 +32,14 @@ use crate::http::identity::Identity;
 use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::groups::groups;
-use crate::links::{failover_rule, figures, find, findings, majority, monitor, objective, surveys};
+use crate::links::names::named;
+use crate::links::{failover_rule, figures, find, findings, majority, monitor, objective, primary, surveys};
 use crate::state::AppState;
 
 /// Maximum age of the last rehearsal, in days.
 const REHEARSED_DAYS: i64 = 180;
 
 const DAY_MILLISECONDS: i64 = 86_400_000;
-
-/// Maximum number of names quoted from a longer list.
-const MOST_NAMES: usize = 3;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     config.service(routing::resource("/v1/links/{name:[^/:]+}/readiness").route(web::get().to(show)));
@@ -58,7 +56,8 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 /// Runs all checks. `view` is the part of `whole` that the user may see.
 pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
     let instances = &site.context.instances;
-    let (standby, consumers, waiting) = tokio::join!(
+    let (closed, standby, consumers, waiting) = tokio::join!(
+        primary::check(&site.context, view, link),
         look(instances, view, link),
         groups(&site.context, view, link),
         backlog::look(instances, (&link.primary, link.standby()))
@@ -72,7 +71,7 @@ pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &
     let compared = consumers.as_ref().ok().cloned();
     let mut checks = vec![
         copying(link, &streams, suspect),
-        topics(link, &findings, suspect),
+        closed.unwrap_or_else(|| topics(link, &findings, suspect)),
         copies(&streams),
         of_standby(link, standby),
         settings(link, site.context.links.drift(link.id)),
@@ -99,15 +98,6 @@ pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &
 
 fn check(subject: &str, (verdict, message, advice): (Verdict, String, Option<String>)) -> Check {
     Check { subject: subject.to_owned(), verdict, message, advice }
-}
-
-/// Formats names as `orders, payments and 3 more`.
-fn named<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
-    let mut names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
-    let more = names.len().saturating_sub(MOST_NAMES);
-    names.truncate(MOST_NAMES);
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    names.join(", ") + &more
 }
 
 /// Lag of several streams, as far as it is known.
@@ -486,11 +476,5 @@ mod tests {
         let lag = KnownLag::of(&orders);
         assert_eq!((lag.messages, lag.known.len()), (5, 1));
         assert_eq!(lag.unknown, BTreeSet::from(["other"]));
-    }
-
-    #[test]
-    fn long_lists_are_cut() {
-        assert_eq!(named(["a", "b"]), "a, b");
-        assert_eq!(named(["a", "b", "c", "d", "e"]), "a, b, c and 2 more");
     }
 }

@@ -138,7 +138,7 @@ fn effects(site: &Site, plan: &SitePlan, links: &[LinkPreview]) -> Vec<String> {
     if plan.kind == OperationKind::Switchover {
         let seconds = plan.route_seconds;
         effects.push(format!("each link would wait {seconds} s for producers, and until everything is copied"));
-        effects.push("until then its producers can send nowhere; later stages keep running".to_owned());
+        effects.push("until then its producers cannot send; later stages keep running".to_owned());
         return effects;
     }
     let lost = moving().try_fold(0, |most, link| Some(link.lost_seconds?.max(most)));

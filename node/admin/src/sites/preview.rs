@@ -51,8 +51,9 @@ impl Findings {
         let fails_over = |(link, to): &&(&Link, &Name)| {
             kind == OperationKind::Failover && link.primary != **to && answering.contains_key(to)
         };
-        let looks = futures::stream::iter(moves.iter().filter(fails_over))
-            .map(|(link, _)| async { was_open(context, view, link).await.then(|| link.spec.name.clone()) });
+        let looks = futures::stream::iter(moves.iter().filter(fails_over)).map(|(link, _)| async {
+            (was_open(context, view, link).await != Some(false)).then(|| link.spec.name.clone())
+        });
         let open = looks.buffer_unordered(CONCURRENCY).filter_map(std::future::ready).collect().await;
         let (mut findings, mut surveys) = (Self { open, ..Self::default() }, surveys(context, view));
         for (link, to) in moves {

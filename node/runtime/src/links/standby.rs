@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::Error;
@@ -43,11 +44,29 @@ pub async fn look(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Res
         let why = format!("the brokers of {name} did not answer within {} s", CHECK_TIMEOUT.as_secs());
         Err(RequestError { code: ErrorCode::TimedOut, why })
     };
-    timeout(CHECK_TIMEOUT, look_at(instances, view, link)).await.unwrap_or_else(|_| late())
+    timeout(CHECK_TIMEOUT, look_at(instances, view, (link, name))).await.unwrap_or_else(|_| late())
 }
 
-async fn look_at(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<Standby, RequestError> {
-    let name = link.standby();
+/// Topics that no broker of the primary lets producers write to. Empty if a broker does not answer.
+///
+/// # Errors
+/// [`RequestError`] if no broker of the primary answers.
+pub async fn closed_at_primary(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    link: &Link,
+) -> Result<BTreeSet<String>, RequestError> {
+    let Standby { away, missing, open, .. } = look_at(instances, view, (link, &link.primary)).await?;
+    let mut topics = topics_at(view, link, &link.primary);
+    topics.retain(|topic| away.is_empty() && !open.contains(topic) && !missing.contains(topic));
+    Ok(topics)
+}
+
+async fn look_at(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    (link, name): (&Link, &Name),
+) -> Result<Standby, RequestError> {
     let (client, masters) = client_with_masters(instances, name).await?;
     let topics: Vec<String> = topics_at(view, link, name).into_iter().collect();
     let began = Instant::now();
