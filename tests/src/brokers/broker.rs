@@ -182,6 +182,10 @@ impl Broker {
         root.join(self.store.strip_prefix("/").unwrap())
     }
 
+    pub fn has_logged(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&std::fs::read(self.home.join("server.log")).unwrap()).contains(text)
+    }
+
     /// The last lines that the broker printed and logged.
     pub fn log_tail(&self, lines: usize) -> String {
         let printed = tail(&self.home.join("output.log"), lines);

@@ -11,8 +11,9 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 
+use self::course::Load;
 use super::links::fixture::Progress;
-use crate::brokers::{ClusterSettings, Shape, Version};
+use crate::brokers::{Broker, ClusterSettings, Shape, Version};
 use crate::measure::page::{command, put};
 use crate::scenario::markdown::today;
 
@@ -36,6 +37,8 @@ enum Scenario {
     ActingMaster,
     /// DLedger with 5.5.0
     Dledger,
+    /// DLedger with 5.5.0, whose brokers are stopped in place of being killed
+    DledgerStopped,
     /// DLedger with 4.9.7
     DledgerOld,
     /// Tiered storage in files
@@ -50,7 +53,7 @@ impl Scenario {
             Self::ControllerAllAck => new(Version::V5_3_3, Shape::Controller).property("allAckInSyncStateSet", "true"),
             // A master of 5.5.0 does not come back once its slave was read (apache/rocketmq#10284).
             Self::ActingMaster => new(Version::V5_3_3, Shape::ActingMaster),
-            Self::Dledger => new(Version::V5_5_0, Shape::DLedger),
+            Self::Dledger | Self::DledgerStopped => new(Version::V5_5_0, Shape::DLedger),
             Self::DledgerOld => new(Version::V4_9_7, Shape::DLedger),
             Self::Tiered => new(Version::V5_5_0, Shape::Tiered),
         }
@@ -66,7 +69,8 @@ pub(super) fn run(options: &Options, report: Option<&Path>, progress: Progress<'
         let name = value.get_name();
         // Only a master that does not wait can acknowledge messages while its slave is frozen.
         let lags = *scenario == Scenario::Controller;
-        let part = course::run(name, &scenario.settings(), (options.rate, lags), progress);
+        let end = if *scenario == Scenario::DledgerStopped { Broker::stop } else { Broker::kill9 };
+        let part = course::run(name, &scenario.settings(), Load { rate: options.rate, lags, end }, progress);
         part.broken().for_each(|broken| progress(&format!("BROKEN: {broken}")));
         is_broken |= part.broken().next().is_some();
         let text = format!("## {name}\n\n{}, `{}`.\n\n{}", today(), command(&["--report"]), part.results());

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::account::Account;
 use crate::brokers::admin::TopicSettings;
-use crate::brokers::{Cluster, ClusterSettings, Shape, Version};
+use crate::brokers::{Broker, Cluster, ClusterSettings, Shape, Version};
 use crate::scenario::markdown::grouped;
 use crate::soak::links::fixture::{Client, LinkFixture, Progress, Site, Size, name, now};
 use crate::soak::links::journal::{Consumption, Sent, consumed, sent};
@@ -30,7 +30,19 @@ const OFFSET_AGE: i64 = 20_000;
 
 const BOTH: [Site; 2] = [Site::Source, Site::Target];
 
+/// What happens to the clusters.
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    /// Messages a second.
+    pub(super) rate: u32,
+    /// True if slaves also take over without the last messages.
+    pub(super) lags: bool,
+    /// Ends a broker.
+    pub(super) end: fn(&mut Broker),
+}
+
 struct Course<'a> {
+    end: fn(&mut Broker),
     fixture: LinkFixture,
     shape: Shape,
     part: Part,
@@ -41,9 +53,9 @@ struct Course<'a> {
     reported: HashSet<(i64, i64)>,
 }
 
-/// Runs all events at `rate` messages a second. With `lags`, slaves also take over without the last messages.
-pub(super) fn run(title: &str, settings: &ClusterSettings, (rate, lags): (u32, bool), progress: Progress<'_>) -> Part {
-    let mut course = Course::start(title, settings, rate, progress);
+/// Runs all events.
+pub(super) fn run(title: &str, settings: &ClusterSettings, load: Load, progress: Progress<'_>) -> Part {
+    let (mut course, lags) = (Course::start(title, settings, load, progress), load.lags);
     let mut producers = course.fixture.produce(Site::Source, true, "sent");
     if course.shape == Shape::Tiered {
         sleep(course.fixture.size.steady * 2);
@@ -80,7 +92,9 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, (rate, lags): (u32, b
 
     progress("killing all brokers of the target, then failover");
     let (target, lost) = (&mut course.fixture.target, now());
-    target.brokers.iter_mut().chain(&mut target.slaves).for_each(|broker| broker.kill9());
+    scope(|threads| {
+        target.brokers.iter_mut().chain(&mut target.slaves).for_each(|broker| _ = threads.spawn(|| (load.end)(broker)));
+    });
     course.kills.push(lost);
     stays[1].process.kill9();
     course.fixture.run(&["link", "failover", "dr", "--to", "source", "--force"]);
@@ -99,12 +113,14 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, (rate, lags): (u32, b
     course.catch_up("the end", 0);
     stays[2].wait_silent();
     stays[2].stop();
+    let damaged = course.damaged_replicas();
+    course.part.figure("replicas that logged a damaged index", damaged);
     let stays: Vec<Consumption> = stays.iter().map(|stay| consumed(&stay.journal)).collect();
     course.judge(&sent(&producers.journal), &stays, [stopped, lost], lags)
 }
 
 impl<'a> Course<'a> {
-    fn start(title: &str, settings: &ClusterSettings, rate: u32, progress: Progress<'a>) -> Self {
+    fn start(title: &str, settings: &ClusterSettings, Load { rate, end, .. }: Load, progress: Progress<'a>) -> Self {
         progress(&format!("starting two clusters: {title}"));
         let steady = Duration::from_secs(6);
         let size = Size {
@@ -126,6 +142,7 @@ impl<'a> Course<'a> {
         (0..size.topics).for_each(|topic| source.admin().create_topic(&name(topic), size.queues));
         [&source, &target].into_iter().for_each(|cluster| cluster.admin().create_topic(BALLAST, 1));
         Self {
+            end,
             fixture: LinkFixture::without_link(source, target, size),
             shape: settings.shape.expect("the clusters have a shape"),
             part: Part::new(title.to_owned(), String::new()),
@@ -200,8 +217,8 @@ impl<'a> Course<'a> {
     fn kill_masters(&mut self, event: &str, sites: &[Site]) {
         (self.progress)(event);
         for site in sites {
-            let cluster = self.cluster(*site);
-            cluster.brokers[0].kill9();
+            let (end, cluster) = (self.end, self.cluster(*site));
+            end(&mut cluster.brokers[0]);
             cluster.slaves.iter().for_each(|slave| slave.resume());
         }
         let killed = now();
@@ -215,6 +232,14 @@ impl<'a> Course<'a> {
             if self.shape.elects() { self.cluster(*site).wait_master() } else { self.cluster(*site).start_replicas() }
         }
         self.part.figure(&format!("{event}: without a master for"), seconds(now() - killed));
+    }
+
+    /// Number of replicas whose own log says that the index of a queue is wrong.
+    fn damaged_replicas(&self) -> usize {
+        let replicas =
+            BOTH.map(|site| self.fixture.at(site)).map(|cluster| cluster.brokers.iter().chain(&cluster.slaves));
+        let is_damaged = |replica: &&Broker| replica.has_logged("logic queue order maybe wrong");
+        replicas.into_iter().flatten().filter(is_damaged).count()
     }
 
     fn bring_back(&mut self) {
@@ -290,7 +315,12 @@ impl<'a> Course<'a> {
             if is_done {
                 break;
             }
-            assert!(began.elapsed() < RECOVERY, "{event}: the link does not recover: {}", self.states());
+            assert!(
+                began.elapsed() < RECOVERY,
+                "{event}: the link does not recover, with {} damaged replicas: {}",
+                self.damaged_replicas(),
+                self.states()
+            );
             sleep(Duration::from_millis(300));
         }
         if !codes.is_empty() {
