@@ -345,7 +345,7 @@ mod tests {
                     // These keys depend on each other, so they are changed in the complete file.
                     let changed = whole.replacen(line, &line.replace('7', "8"), 1);
                     assert_ne!(shown(&changed), shown(whole), "{section} {line}");
-                } else if section == "[oidc]" || line.starts_with("prometheus_") {
+                } else if matches!(section, "[oidc]" | "[name_server]") || line.starts_with("prometheus_") {
                     let without =
                         parse(&whole.replacen(line, "", 1), "f", []).map(|loaded| format!("{:?}", loaded.config));
                     assert_ne!(without.ok(), Some(shown(whole)), "{section} {line}");
