@@ -26,6 +26,7 @@ mod site;
 mod snapshot;
 mod source_queue;
 mod stream;
+mod stream_names;
 mod user;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::bus::{Catalog, Reader, ReaderId};
 use crate::command::{Command, Envelope};
@@ -55,6 +57,8 @@ pub struct State {
     pub nodes: BTreeMap<NodeId, Node>,
     pub instances: BTreeMap<Name, Instance>,
     pub streams: BTreeMap<Name, Stream>,
+    #[serde(skip)]
+    pub stream_names: StreamNames,
     pub partitions: BTreeMap<PartitionId, Partition>,
     /// SHA-256 of API tokens, by name. They grant all permissions.
     pub tokens: BTreeMap<Name, [u8; 32]>,
@@ -191,7 +195,7 @@ impl State {
 
     #[must_use]
     pub fn stream_by_id(&self, id: StreamId) -> Option<&Stream> {
-        self.streams.values().find(|stream| stream.id == id)
+        self.stream_names.find(&self.streams, id)
     }
 
     #[must_use]

@@ -480,3 +480,16 @@ proptest! {
         prop_assert_eq!(straight.state, interrupted.state);
     }
 }
+
+#[test]
+fn a_stream_is_found_by_its_id_in_each_copy_of_a_state() {
+    let old = Replica::with_partition().0.state;
+    let first = old.streams.values().next().unwrap().clone();
+    assert_eq!(old.stream_by_id(first.id), Some(&first));
+    // The same name with another id, as after a deletion.
+    let (mut new, id) = (old.clone(), StreamId(u64::MAX));
+    new.streams.get_mut(&first.spec.name).unwrap().id = id;
+    assert_eq!(new.stream_by_id(id).map(|stream| &stream.spec.name), Some(&first.spec.name));
+    assert_eq!((new.stream_by_id(first.id), old.stream_by_id(id)), (None, None));
+    assert_eq!(old.stream_by_id(first.id), Some(&first));
+}

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::State;
 #[cfg(feature = "next-commands")]
 use super::next;
+use super::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::codec;
 use crate::command::CURRENT_VERSION;
@@ -93,6 +94,7 @@ impl From<StateV4> for State {
             sealing_key: None,
             links: BTreeMap::new(),
             networks: BTreeMap::new(),
+            stream_names: StreamNames::default(),
             catalog: Arc::default(),
             readers: BTreeMap::new(),
             sites: BTreeMap::new(),
@@ -155,6 +157,7 @@ impl From<StateV5> for State {
             sealing_key: stored.sealing_key,
             links: stored.links.into_iter().map(|(name, link)| (name, link.into())).collect(),
             networks: stored.networks,
+            stream_names: StreamNames::default(),
             catalog: Arc::default(),
             readers: BTreeMap::new(),
             sites: BTreeMap::new(),

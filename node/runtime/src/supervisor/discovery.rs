@@ -53,8 +53,8 @@ use crate::supervisor::view_changes::view_changes;
 /// Changes of the committed state within this time are handled together.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Number of streams checked concurrently.
-const CONCURRENCY: usize = 8;
+/// Number of streams checked concurrently. A check is about ten requests, one after the other.
+const CONCURRENCY: usize = 32;
 
 /// Timeout of one check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);

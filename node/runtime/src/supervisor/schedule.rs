@@ -27,6 +27,8 @@ struct Entry {
     /// [`State::connection_version`] of source and target at the last check.
     versions: [Option<u64>; 2],
     due: Instant,
+    /// False until its first check begins.
+    was_checked: bool,
     looking: bool,
     failing: bool,
     retry: Backoff,
@@ -65,6 +67,7 @@ impl Schedule {
                 Entry {
                     versions,
                     due: now,
+                    was_checked: false,
                     looking: false,
                     failing: false,
                     retry: Backoff::new(FIRST_RETRY, self.interval),
@@ -74,12 +77,16 @@ impl Schedule {
         gone
     }
 
-    /// Starts checks of streams that are due, at most `room` of them, longest due first.
+    /// Starts checks of streams that are due, at most `room` of them, longest due first. New streams go before all
+    /// others, because they copy nothing until then.
     pub fn begin(&mut self, now: Instant, room: usize) -> Vec<StreamId> {
+        if room == 0 {
+            return Vec::new();
+        }
         let mut due: Vec<_> = self.streams.iter_mut().filter(|(_, entry)| !entry.looking && entry.due <= now).collect();
-        due.sort_by_key(|(_, entry)| entry.due);
+        due.sort_by_key(|(_, entry)| (entry.was_checked, entry.due));
         let begun = due.into_iter().take(room).map(|(id, entry)| {
-            entry.looking = true;
+            (entry.was_checked, entry.looking) = (true, true);
             // A change during the check makes the stream due again. Otherwise the end of the check sets the time.
             entry.due = now + self.interval;
             *id
@@ -116,6 +123,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use causeway_test_support::replica::Replica;
+    use causeway_test_support::two_streams::two_streams;
 
     use super::*;
 
@@ -141,6 +149,21 @@ mod tests {
         schedule.follow(&replica.state, start);
         schedule.finish(id, true, start);
         assert_eq!(schedule.begin(start, 1), [id], "a change during a look is looked at");
+    }
+
+    #[test]
+    fn a_new_stream_goes_before_one_that_is_overdue() {
+        let (mut whole, start) = (two_streams(), Instant::now());
+        whole.streams.values_mut().for_each(|stream| stream.desired = DesiredState::Running);
+        let ids: Vec<StreamId> = whole.streams.values().map(|stream| stream.id).collect();
+        let (mut schedule, mut first) = (Schedule::new(INTERVAL), whole.clone());
+        first.streams.retain(|_, stream| stream.id == ids[0]);
+        schedule.follow(&first, start);
+        assert_eq!(schedule.begin(start, 1), [ids[0]]);
+        schedule.finish(ids[0], true, start);
+
+        schedule.follow(&whole, start + INTERVAL * 3);
+        assert_eq!(schedule.begin(start + INTERVAL * 3, 1), [ids[1]]);
     }
 
     #[test]
