@@ -87,8 +87,9 @@ mod tests {
                 "causeway-bench -- regions --rounds 5 --window=8",
             ),
             ("causeway-bench --report=page.md node", "causeway-bench -- node"),
+            ("causeway-soak shapes", "causeway-tests --bin causeway-soak -- shapes"),
         ] {
-            assert_eq!(of(ran), format!("cargo run --release -p causeway-tests --bin {shown}"));
+            assert_eq!(of(ran), format!("cargo run --release -p {shown}"));
         }
     }
 
