@@ -186,7 +186,10 @@ async fn recognise_and_find<P: Proposer>(discovering: &Discovering<P>, stream: &
             // Again, because the broker may have registered a moment ago, and proxies show it in routes only.
             let unconfirmed = recognise(proposer, instances, way, Some(&route)).await?;
             doubt = route.brokers.iter().find_map(|entry| unconfirmed.get(&*entry.broker.name)).cloned();
-            route.brokers.retain(|entry| !unconfirmed.contains_key(&*entry.broker.name));
+            // A broker that has left since the first route was not examined. It may be the old name of another one.
+            let later = source_route(&client, &stream.spec.source, &brokers).await?;
+            let is_confirmed = |name: &str| !unconfirmed.contains_key(name) && later.broker(name).is_some();
+            route.brokers.retain(|entry| is_confirmed(&entry.broker.name));
         }
         source = Some((client, route));
     }
