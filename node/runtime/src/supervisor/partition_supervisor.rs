@@ -13,6 +13,7 @@
 //! before its earlier run has ended, nor without a lease, and a run is never resumed.
 
 mod hand_over;
+mod pacing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -170,6 +171,8 @@ pub struct PartitionSupervisor<P> {
     next_arbiter: usize,
     /// A task already waits for the lease.
     waits_for_lease: bool,
+    /// A timer already waits for the next reconciliation.
+    is_due: bool,
     draining: bool,
     /// Number of runs that have not ended.
     runs: watch::Sender<usize>,
@@ -193,12 +196,13 @@ impl<P: Proposer> PartitionSupervisor<P> {
             paces: StreamThrottles::default(),
             next_arbiter: 0,
             waits_for_lease: false,
+            is_due: false,
             draining: false,
             runs: watch::Sender::new(0),
         }
     }
 
-    fn reconcile(&mut self, context: &mut Context<Self>) {
+    fn reconcile_now(&mut self, context: &mut Context<Self>) {
         if self.draining {
             return;
         }
