@@ -76,8 +76,7 @@ async fn answer(
     if asked.is_response() || asked.is_one_way() {
         return Ok(true);
     }
-    client.asks_again = matches!(language, Language::Java | Language::Cpp);
-    client.needs_real_queues = language == Language::Cpp;
+    client.language = Some(language);
     let topic = asked.fields.get("topic").filter(|topic| (1..=MAXIMUM_TOPIC_BYTES).contains(&topic.len()));
     let answer = match topic {
         _ if asked.code != request::GET_ROUTEINFO_BY_TOPIC => None,

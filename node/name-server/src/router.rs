@@ -8,6 +8,7 @@ use bytes::Bytes;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_rocketmq::wire::frame::Language;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -60,11 +61,8 @@ impl Refusal {
 #[derive(Debug)]
 pub(crate) struct Client {
     address: SocketAddr,
-    /// True if its producers ask for the route at each send while it has no writable queue.
-    pub(crate) asks_again: bool,
-    /// True if its consumers must not get a queue without an address: those of C++ 1.x then deadlock, because they
-    /// update their routes while they rebalance.
-    pub(crate) needs_real_queues: bool,
+    /// Language of its last request; none before the first.
+    pub(crate) language: Option<Language>,
     /// True if the last answer changed the queues of its consumers.
     pub(crate) must_rebalance: bool,
     /// True if it consumes with a group that has no offsets at the standby.
@@ -83,14 +81,18 @@ struct Told {
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self {
-            address,
-            asks_again: false,
-            needs_real_queues: false,
-            must_rebalance: false,
-            stays: false,
-            topics: BTreeMap::new(),
-        }
+        Self { address, language: None, must_rebalance: false, stays: false, topics: BTreeMap::new() }
+    }
+
+    /// True if its producers ask for the route at each send while it has no writable queue.
+    fn asks_again(&self) -> bool {
+        matches!(self.language, Some(Language::Java | Language::Cpp))
+    }
+
+    /// True if its consumers must not get a queue without an address: those of C++ 1.x then deadlock, because they
+    /// update their routes while they rebalance.
+    fn needs_real_queues(&self) -> bool {
+        self.language == Some(Language::Cpp)
     }
 
     fn note(&mut self, topic: &str, part: &Part, handover: Option<Handover>) {
@@ -156,7 +158,7 @@ impl<I: Instances> Router<I> {
         if !self.instances.is_current() && !self.is_confirmed(link, topic).await {
             return Err(Answer::Refused(Refusal::Outdated));
         }
-        let (phase, told) = (phase(link), client.topics.get_mut(topic));
+        let (phase, asks_again, told) = (phase(link), client.asks_again(), client.topics.get_mut(topic));
         match phase {
             Phase::Passing if may_wait => return Ok(None),
             // A client that got closed queues would keep them until its next request, long after the switchover.
@@ -165,7 +167,7 @@ impl<I: Instances> Router<I> {
         }
         let (mut handover, mut sends_to) = (None, None);
         // After a failover, the last messages at the lost instance are not copied.
-        if let Some(told) = told.filter(|_| client.asks_again && !link.undecided && phase != Phase::Pausing) {
+        if let Some(told) = told.filter(|_| asks_again && !link.undecided && phase != Phase::Pausing) {
             if let Some(begun) = &mut told.handover {
                 if begun.is_done(&self.instances, view, link, topic).await {
                     told.handover = None;
@@ -183,7 +185,7 @@ impl<I: Instances> Router<I> {
         }
         let handover = handover.and_then(Option::take).or_else(|| left.map(Handover::begin));
         part.queues = match phase {
-            Phase::Pausing if client.needs_real_queues => Queues::Readable,
+            Phase::Pausing if client.needs_real_queues() => Queues::Readable,
             Phase::Pausing => Queues::None,
             _ if handover.is_some() => Queues::Readable,
             _ => Queues::All,
