@@ -57,7 +57,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
     let instances = &site.context.instances;
     let (closed, standby, consumers, waiting) = tokio::join!(
-        primary::check(&site.context, view, link),
+        primary::closed(&site.context, view, link),
         look(instances, view, link),
         groups(&site.context, view, link),
         backlog::look(instances, (&link.primary, link.standby()))
@@ -71,7 +71,7 @@ pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &
     let compared = consumers.as_ref().ok().cloned();
     let mut checks = vec![
         copying(link, &streams, suspect),
-        closed.unwrap_or_else(|| topics(link, &findings, suspect)),
+        primary::add(topics(link, &findings, suspect), &link.primary, closed),
         copies(&streams),
         of_standby(link, standby),
         settings(link, site.context.links.drift(link.id)),
