@@ -59,6 +59,8 @@ struct Inner {
     up: BTreeSet<NodeId>,
     /// Number of times that loads were copied.
     copies: usize,
+    /// Number of times that the committed state was read.
+    views: usize,
     /// Reason to refuse changes of members. If set, this node is the only member.
     refuses_members: Option<&'static str>,
 }
@@ -78,9 +80,14 @@ impl FakeCluster {
             revives: None,
             up: BTreeSet::from([ME]),
             copies: 0,
+            views: 0,
             refuses_members: None,
         };
         Self { inner: Arc::new(Mutex::new(inner)), view }
+    }
+
+    pub(crate) fn views(&self) -> usize {
+        self.inner.lock().unwrap().views
     }
 
     /// Changes the committed state like another proposer.
@@ -176,6 +183,7 @@ impl Proposer for FakeCluster {
     }
 
     fn view(&self) -> Arc<State> {
+        self.inner.lock().unwrap().views += 1;
         Arc::clone(&self.view.borrow())
     }
 

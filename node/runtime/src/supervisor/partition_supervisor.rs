@@ -171,8 +171,7 @@ pub struct PartitionSupervisor<P> {
     next_arbiter: usize,
     /// A task already waits for the lease.
     waits_for_lease: bool,
-    /// A timer already waits for the next reconciliation.
-    is_due: bool,
+    pacing: pacing::Pacing,
     draining: bool,
     /// Number of runs that have not ended.
     runs: watch::Sender<usize>,
@@ -196,7 +195,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             paces: StreamThrottles::default(),
             next_arbiter: 0,
             waits_for_lease: false,
-            is_due: false,
+            pacing: pacing::Pacing::default(),
             draining: false,
             runs: watch::Sender::new(0),
         }

@@ -242,6 +242,22 @@ async fn pause_resume_and_delete_are_followed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn runs_that_end_together_share_a_reconciliation() {
+    on_virtual_time(async {
+        let rig = Rig::start(Replica::with_partitions(500), until_stopped);
+        sleep(Duration::from_secs(2)).await;
+        let before = rig.cluster.views();
+        rig.cluster.change(|replica| replica.node_started(ME));
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!((rig.log.starts(), rig.log.running.load(Ordering::SeqCst)), (1_000, 500));
+        // Each end looks at the state once for itself.
+        let others = rig.cluster.views() - before - 500;
+        assert!(others < 100, "the state was read {others} more times");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_is_asked_to_end_shows_until_it_has() {
     on_virtual_time(async {
         let rig = Rig::start(Replica::with_partitions(1), slow_to_stop);

@@ -1,33 +1,47 @@
 //! Keeps reconciliations from taking the whole thread.
 //!
 //! Each one goes through all partitions, and each run that ends asks for one. When an instance with thousands of queues
-//! is lost, that would leave no time for its failover, which runs on the same thread.
+//! is lost, that would leave no time for its failover, which runs on the same thread. So a pause follows each
+//! reconciliation, and all events within it share the next one.
 
 use std::time::Duration;
 
 use actix::{AsyncContext as _, Context};
+use tokio::time::Instant;
 
 use super::PartitionSupervisor;
 use crate::proposer::Proposer;
 
-/// Number of partitions up to which each event gets its own reconciliation.
-const FEW: usize = 2_000;
-
 /// Pause for each partition, about four times what its reconciliation takes.
 const PAUSE_OF_PARTITION: Duration = Duration::from_micros(10);
 
+#[derive(Debug, Default)]
+pub(super) struct Pacing {
+    /// End of the pause after the last reconciliation.
+    pause_ends: Option<Instant>,
+    /// A timer already waits for that end.
+    is_due: bool,
+}
+
 impl<P: Proposer> PartitionSupervisor<P> {
-    /// Reconciles now. With many partitions, does so once after a pause, for all events until then.
+    /// Reconciles now, or at the end of the current pause.
     pub(super) fn reconcile(&mut self, context: &mut Context<Self>) {
-        let partitions = self.deps.proposer.view().partitions.len();
-        if partitions <= FEW {
-            self.reconcile_now(context);
-        } else if !std::mem::replace(&mut self.is_due, true) {
-            let pause = PAUSE_OF_PARTITION.saturating_mul(u32::try_from(partitions).unwrap_or(u32::MAX));
-            context.run_later(pause, |supervisor, context| {
-                supervisor.is_due = false;
-                supervisor.reconcile_now(context);
-            });
+        if self.pacing.is_due {
+            return;
         }
+        let left = self.pacing.pause_ends.map(|end| end.saturating_duration_since(Instant::now()));
+        if let Some(left) = left.filter(|left| !left.is_zero()) {
+            self.pacing.is_due = true;
+            context.run_later(left, Self::reconcile_and_pause);
+        } else {
+            self.reconcile_and_pause(context);
+        }
+    }
+
+    fn reconcile_and_pause(&mut self, context: &mut Context<Self>) {
+        self.reconcile_now(context);
+        let partitions = u32::try_from(self.deps.proposer.view().partitions.len()).unwrap_or(u32::MAX);
+        let pause_ends = Instant::now().checked_add(PAUSE_OF_PARTITION.saturating_mul(partitions));
+        self.pacing = Pacing { pause_ends, is_due: false };
     }
 }
