@@ -41,7 +41,7 @@ pub use shape::{Absent, AbsentReason, absent};
 pub use system_property::{has_separator, is_system_property};
 pub use time_text::rfc3339;
 
-use crate::json::{self, Json, Step};
+use crate::json::{self, Document, Json, Step};
 use crate::text::decode as decode_text;
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ pub struct Event<'m, M> {
 #[derive(Debug)]
 enum Body<'m> {
     Text(Cow<'m, str>),
-    Json(Json),
+    Json(Document<'m>),
 }
 
 impl<M: Message> Fields for Event<'_, M> {
@@ -304,7 +304,9 @@ impl<'m, M: Message> Event<'m, M> {
         }
         match self.body.get_or_init(|| decode(self.message.body()?, self.source.body_format)) {
             Ok(Body::Text(text)) => Ok(Some(Field::Text(Cow::Borrowed(text)))),
-            Ok(Body::Json(json)) => json.field(rest),
+            Ok(Body::Json(document)) => {
+                Ok(document.at(rest).map_err(Error::NotJson)?.map(|value| Field::Json(Cow::Borrowed(value))))
+            }
             Err(error) => Err(error.clone()),
         }
     }
@@ -314,7 +316,7 @@ fn decode(bytes: Cow<'_, [u8]>, format: BodyFormat) -> Result<Body<'_>, Error> {
     match format {
         BodyFormat::Binary => Ok(Body::Text(Cow::Owned(STANDARD.encode(bytes)))),
         BodyFormat::Text => text(bytes).map(Body::Text),
-        BodyFormat::Json => Json::parse(&text(bytes)?).map(Body::Json).map_err(Error::NotJson),
+        BodyFormat::Json => Document::new(text(bytes)?).map(Body::Json).map_err(Error::NotJson),
     }
 }
 

@@ -11,8 +11,10 @@ use std::fmt;
 
 use serde_json::value::RawValue;
 
+pub(crate) use document::Document;
 pub(crate) use path_text::PathText;
 
+mod document;
 mod parser;
 mod path_text;
 
