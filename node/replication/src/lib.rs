@@ -19,6 +19,8 @@ mod condition;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 #[cfg(test)]
+mod cost_tests;
+#[cfg(test)]
 mod crash_tests;
 pub mod exit;
 #[cfg(test)]
