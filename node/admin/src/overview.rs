@@ -27,13 +27,12 @@ use crate::http::{language, routing};
 use crate::links;
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Row, Survey};
+use crate::state::shared_status::{STREAMS_A_SECOND, revision};
 use crate::streams::status::{statuses, total_rate, worst_rpo};
 
 const DEFAULT_STREAMS: u8 = 50;
 const MAXIMUM_STREAMS: u8 = 200;
 const EVENTS: usize = 20;
-/// A survey is used for one more second for each such number of streams, which keeps its cost a second constant.
-const STREAMS_A_SECOND: usize = 4_000;
 /// Maximum number of clients that watch, and of those of one user.
 const MAXIMUM_WATCHERS: (usize, usize) = (128, 100);
 /// Interval at which a watcher looks for a new survey.
@@ -96,10 +95,6 @@ impl Watcher {
         }
         None
     }
-}
-
-fn revision(view: &State) -> u64 {
-    view.audit.records().next_back().map_or(0, |record| record.number)
 }
 
 /// The latest survey, or a new one if that is too old. A change by a user shows sooner than new figures do.

@@ -8,6 +8,7 @@ pub mod history;
 pub(crate) mod looks;
 pub mod monitor;
 pub(crate) mod nonces;
+pub(crate) mod shared_status;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -16,6 +16,8 @@ const CLIENTS: usize = 16;
 /// Users of each client, in turn, so that the rate limit of a user does not matter.
 const USERS: usize = 4;
 
+const PLAIN: &str = "identity";
+
 #[derive(Debug, Args)]
 pub(super) struct Options {
     /// Streams of the second run; the first has 100
@@ -35,18 +37,21 @@ enum Request {
     List,
     /// Everything that the live table shows.
     Status,
+    /// The same for a client that accepts gzip.
+    CompressedStatus,
     /// A new stream, which is committed and written to disk.
     Create,
 }
 
 impl Request {
-    const ALL: [Self; 4] = [Self::Show, Self::List, Self::Status, Self::Create];
+    const ALL: [Self; 5] = [Self::Show, Self::List, Self::Status, Self::CompressedStatus, Self::Create];
 
     fn name(self) -> &'static str {
         match self {
             Self::Show => "one stream: `GET /v1/streams/NAME`",
             Self::List => "100 streams: `GET /v1/streams`",
             Self::Status => "everything: `GET /v1/status`",
+            Self::CompressedStatus => "the same, if the client accepts gzip",
             Self::Create => "create a stream: `POST /v1/streams`",
         }
     }
@@ -127,9 +132,10 @@ fn measure(node: &Node, tokens: &[String], request: Request, [streams, named]: [
             let number = times.len();
             let token = &tokens[number % USERS];
             match request {
-                Request::Show => get(&agent, node, token, &format!("/v1/streams/stream-{}", number % named)),
-                Request::List => get(&agent, node, token, "/v1/streams"),
-                Request::Status => get(&agent, node, token, "/v1/status"),
+                Request::Show => get(&agent, node, token, &format!("/v1/streams/stream-{}", number % named), PLAIN),
+                Request::List => get(&agent, node, token, "/v1/streams", PLAIN),
+                Request::Status => get(&agent, node, token, "/v1/status", PLAIN),
+                Request::CompressedStatus => get(&agent, node, token, "/v1/status", "gzip"),
                 Request::Create => create(&agent, node, token, &format!("new-{streams}-{client}-{number}")),
             }
             times.push(sent.elapsed());
@@ -154,12 +160,13 @@ fn agent() -> ureq::Agent {
     ureq::Agent::config_builder().timeout_global(Some(Duration::from_secs(60))).build().new_agent()
 }
 
-fn get(agent: &ureq::Agent, node: &Node, token: &str, path: &str) {
+fn get(agent: &ureq::Agent, node: &Node, token: &str, path: &str, encoding: &str) {
     let request =
         agent.get(format!("http://{}{path}", node.address())).header("Authorization", format!("Bearer {token}"));
     request
+        .header("Accept-Encoding", encoding)
         .call()
-        .and_then(|mut answer| answer.body_mut().read_to_vec())
+        .and_then(|answer| Ok(std::io::copy(&mut answer.into_body().into_reader(), &mut std::io::sink())?))
         .unwrap_or_else(|error| panic!("{path}: {error}"));
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
+use std::time::Instant;
 
+use actix_web::http::header::{CONTENT_ENCODING, VARY};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, web};
 use causeway_api::change::VersionAnswer;
@@ -19,14 +21,16 @@ use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_runtime::status::survey::{deleting, severity, survey};
 use causeway_runtime::telemetry::ScrapeOptions;
+use causeway_texts::Language;
 use serde::Deserialize;
 
 use crate::cluster::{nodes, upgrade};
-use crate::http::answer::{Answer, Error, json};
+use crate::http::answer::{Answer, Error, json, takes_gzip};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::{language, routing};
 use crate::state::history::History;
+use crate::state::shared_status::Written;
 use crate::state::{AdminContext, AppState};
 use crate::streams::status::{statuses, total_rate, worst_rpo};
 
@@ -41,8 +45,18 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let query: StatusQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    let history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut answer = answer(&site.context, &view, &history, query, clock::now());
+    let current = || {
+        let history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
+        answer(&site.context, &view, &history, query, clock::now())
+    };
+    let write = || serde_json::to_vec(&current()).unwrap_or_default();
+    if who.sees_everything()
+        && query == StatusQuery::default()
+        && let Some(written) = site.looks.status.get(&view, Instant::now(), write)
+    {
+        return Ok(shared(&request, &written));
+    }
+    let mut answer = current();
     if !who.sees_everything() {
         // The topics of a deleted stream are not known any more.
         let is_own = |stream: &Name| !who.is_limited_to_topics() && who.includes(stream);
@@ -51,6 +65,17 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
         answer.deleting.clear();
     }
     Ok(json(&answer))
+}
+
+fn shared(request: &HttpRequest, written: &Written) -> HttpResponse {
+    let mut response = HttpResponse::Ok();
+    response.content_type("application/json").insert_header((VARY, "Accept-Encoding"));
+    // Other languages are made from the plain text.
+    let may_compress = takes_gzip(request) && language::of(request) == Language::English;
+    match may_compress.then(|| written.gzip()).flatten() {
+        Some(bytes) => response.insert_header((CONTENT_ENCODING, "gzip")).body(bytes),
+        None => response.body(written.json.clone()),
+    }
 }
 
 async fn version(site: Data<AppState>) -> Answer {

@@ -264,6 +264,12 @@ pub fn json<T: Serialize>(value: &T) -> HttpResponse {
     HttpResponse::Ok().json(value)
 }
 
+/// True if the client accepts a response in gzip.
+pub(crate) fn takes_gzip(request: &actix_web::HttpRequest) -> bool {
+    let accepted = request.headers().get("accept-encoding").and_then(|value| value.to_str().ok());
+    accepted.unwrap_or_default().split(',').any(|encoding| encoding.trim() == "gzip")
+}
+
 /// Response with a JSON body and the version of the resource as `ETag`.
 #[must_use]
 pub fn versioned<T: Serialize>(status: StatusCode, version: u64, value: &T) -> HttpResponse {

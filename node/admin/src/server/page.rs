@@ -5,7 +5,7 @@
 use std::io::Write as _;
 use std::sync::{LazyLock, OnceLock};
 
-use actix_web::http::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH, VARY};
+use actix_web::http::header::{CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH, VARY};
 use actix_web::{HttpRequest, HttpResponse, ResponseError as _, web};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,7 +14,7 @@ use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 use crate::eventbridge;
-use crate::http::answer::Error;
+use crate::http::answer::{Error, takes_gzip};
 use crate::http::routing;
 use crate::state::AppState;
 
@@ -98,8 +98,7 @@ fn answer(request: &HttpRequest, path: &str) -> HttpResponse {
         Some("svg") => "image/svg+xml",
         _ => "text/html; charset=utf-8",
     });
-    let takes_gzip = header(ACCEPT_ENCODING).split(',').any(|encoding| encoding.trim() == "gzip");
-    match takes_gzip.then(|| file.compressed.get_or_init(|| compressed(file.content)).as_deref()).flatten() {
+    match takes_gzip(request).then(|| file.compressed.get_or_init(|| compressed(file.content)).as_deref()).flatten() {
         Some(bytes) => response.insert_header((CONTENT_ENCODING, "gzip")).body(bytes),
         None => response.body(file.content),
     }

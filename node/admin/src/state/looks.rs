@@ -17,6 +17,7 @@ use serde::Serialize;
 use tokio::sync::watch::{Sender, channel};
 
 use crate::http::answer::Error;
+use crate::state::shared_status::SharedStatus;
 
 /// Latest snapshot, and the clients that receive it.
 #[derive(Debug)]
@@ -26,6 +27,7 @@ pub(crate) struct Snapshots {
     /// The same two for `/v1/overview`.
     pub(crate) survey: Mutex<Option<Arc<Survey>>>,
     pub(crate) consoles: Clients,
+    pub(crate) status: SharedStatus,
 }
 
 /// Number of clients per user.
@@ -150,6 +152,7 @@ impl Default for Snapshots {
             watchers: Arc::default(),
             survey: Mutex::default(),
             consoles: Arc::default(),
+            status: SharedStatus::default(),
         }
     }
 }
