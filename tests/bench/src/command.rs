@@ -1,12 +1,28 @@
 //! The command line of `causeway-bench`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use clap::{Args, Parser, Subcommand};
 
 use super::{api, buses, connections, console, node, partitions, regions, rules, traces, versions};
 use causeway_tests::measure::page::put;
 use causeway_tests::scenario::build;
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks.md");
+
+/// Arguments of the benchmarks that `all` runs.
+const ALL: [&str; 9] = [
+    "node --messages 500000 --rounds 5",
+    "regions",
+    "partitions",
+    "rules --messages 250000 --rounds 5",
+    "connections --rounds 2",
+    "traces --messages 400000 --rounds 5",
+    "api",
+    "console",
+    "buses",
+];
 
 /// Measures what copying costs. Needs a JDK, and Maven for the first run.
 #[derive(Debug, Parser)]
@@ -41,6 +57,8 @@ enum Benchmark {
     Buses(buses::Options),
     /// This tree beside another build: CPU, throughput, memory, a scrape
     Versions(versions::Options),
+    /// All of these except the last, one after the other; writes docs/benchmarks.md unless --report names another page
+    All,
 }
 
 /// Amount that a benchmark copies.
@@ -68,6 +86,7 @@ impl Benchmark {
             Self::Console(options) => ("console", Some(console::run(options))),
             Self::Buses(options) => ("buses", Some(buses::run(options))),
             Self::Versions(options) => ("versions", Some(versions::run(options))),
+            Self::All => unreachable!("it runs the others"),
         }
     }
 }
@@ -77,6 +96,9 @@ pub(crate) fn main() {
     let arguments = Arguments::parse();
     eprintln!("building causeway, unless it is up to date");
     build::ensure();
+    if matches!(arguments.benchmark, Benchmark::All) {
+        return run_all(arguments.report.as_deref().unwrap_or(Path::new(PAGE)));
+    }
     let (name, Some(page)) = arguments.benchmark.run() else { return };
     println!("{page}");
     if let Some(path) = &arguments.report {
@@ -84,11 +106,32 @@ pub(crate) fn main() {
     }
 }
 
+/// Runs each benchmark in a process of its own, so that its section names the command that repeats it.
+fn run_all(page: &Path) {
+    let fails = |line: &&str| {
+        let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
+        !command.args(line.split(' ')).arg("--report").arg(page).status().expect("the program starts").success()
+    };
+    let failed: Vec<&str> = ALL.into_iter().filter(fails).collect();
+    assert!(failed.is_empty(), "these failed, and their sections are the old ones: {failed:?}");
+}
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
 
     use super::*;
+
+    #[test]
+    fn all_runs_every_benchmark_that_needs_no_other_build() {
+        for line in ALL {
+            Arguments::parse_from(["causeway-bench"].into_iter().chain(line.split(' ')));
+        }
+        let command = Arguments::command();
+        let names = command.get_subcommands().map(|benchmark| benchmark.get_name());
+        let left: Vec<&str> = names.filter(|name| !ALL.iter().any(|line| line.starts_with(name))).collect();
+        assert_eq!(left, ["versions", "all"]);
+    }
 
     #[test]
     fn each_benchmark_has_its_own_default_of_messages() {
