@@ -9,8 +9,8 @@ use bytes::Bytes;
 use crate::memory::{Message, message};
 use crate::scene::Scene;
 
-/// Instructions per message. Raise this only on purpose, and say in the commit what they pay for. Lower it when the test
-/// asks for that.
+/// Instructions per message. Raise this only on purpose, and say in the commit what they pay for. Lower it when the
+/// test asks for that.
 const BOUND: u64 = 53_700;
 
 const MESSAGES: u64 = 10_000;
