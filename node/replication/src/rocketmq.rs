@@ -39,7 +39,10 @@ impl Queue for SourceQueue {
         match &self.selection {
             // Reads without a wait check the actual content of the queue.
             Some(selection) if !wait.is_zero() => selection.read(self, request).await,
-            _ => pull(&self.client, &self.queue, request).await,
+            _ => {
+                let (pulled, connection) = self.client.pull_backlog(&self.queue, &request).await?;
+                Ok(read_of(pulled, connection))
+            }
         }
     }
 

@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+/// Most messages that an unmodified broker returns for one pull. A read of more may send several pulls.
+pub(crate) const ONE_PULL: u32 = 32;
+
 /// Maximum number of offsets that are probed one by one to find the end of a hole.
 pub(crate) const MAXIMUM_PROBES: i64 = 4_096;
 
@@ -33,12 +36,13 @@ pub struct ReplicateSettings {
     pub batch_bytes: usize,
     /// Closes a batch at this many messages, because the broker returns an id for each.
     pub batch_messages: usize,
-    /// Bytes that one partition reads ahead of its sends. Exceeded by at most one pull.
+    /// Bytes that one partition reads ahead of its sends. Exceeded by at most one read.
     pub read_ahead_bytes: usize,
     /// Bytes that all partitions of the node read ahead together. When they are used up, each partition still reads one
     /// pull at a time.
     pub node_read_ahead_bytes: usize,
-    /// Messages requested per pull. Unmodified brokers return at most 32, and 8 from disk.
+    /// Messages requested per read. Unmodified brokers return at most 32 for a pull, and 8 from disk, so a backlog is
+    /// read with several pulls at once.
     pub pull_messages: u32,
     /// Long-polling timeout at the end of the source queue.
     pub poll_wait: Duration,

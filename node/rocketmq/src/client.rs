@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
 use crate::directory::Directory;
 use crate::error::{Class, Error, cap, classify};
@@ -67,6 +68,7 @@ pub(crate) struct Inner {
     pub(crate) sessions: Sessions,
     /// Slaves that masters suggest for reading. Used only with `SlaveReads::ColdCatchUp`.
     pub(crate) suggestions: Suggestions,
+    further_pages: Semaphore,
     pub(crate) dispatch_requests: DispatchRequests,
     pub(crate) clocks: BrokerClocks,
     pub(crate) proxied: ProxiedConsumers,
@@ -111,6 +113,7 @@ impl Client {
             directory,
             sessions,
             suggestions,
+            further_pages: Semaphore::new(pull::backlog::PAGES_IN_FLIGHT),
             dispatch_requests,
             clocks,
             proxied: ProxiedConsumers::default(),

@@ -18,6 +18,8 @@
 //! right there still hands the frame over when it resumes. The kernel delivers bytes that it has accepted until its
 //! user timeout.
 
+mod pipeline;
+
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
@@ -170,11 +172,13 @@ impl Session {
         call: &Call<'_>,
         answer: oneshot::Receiver<Answer>,
     ) -> Result<Frame, Error> {
-        self.write(request, options, &call.stage).await?;
+        self.write(std::slice::from_ref(request), options, &call.stage).await?;
         answer.await.unwrap_or_else(|_| Err(self.pending.reason()))
     }
 
-    async fn write(&self, request: &Frame, options: &ExchangeOptions<'_>, stage: &AtomicU8) -> Result<(), Error> {
+    /// Writes the requests as if they were one frame.
+    async fn write(&self, requests: &[Frame], options: &ExchangeOptions<'_>, stage: &AtomicU8) -> Result<(), Error> {
+        let Some((request, before)) = requests.split_last() else { return Ok(()) };
         let mut slot = self.writer.lock().await;
         let Some(writer) = slot.as_mut().filter(|writer| !writer.partial_frame && !self.pending.is_closed()) else {
             slot.take();
@@ -183,6 +187,9 @@ impl Session {
         // Do not start a frame that would stay half-written for lack of bandwidth.
         poll_fn(|context| writer.side.poll_ready(context)).await;
         writer.head.clear();
+        for earlier in before {
+            frame::encode(earlier, options.serialization, &mut writer.head).map_err(unencodable)?;
+        }
         frame::encode_head(request, request.body.len(), options.serialization, &mut writer.head)
             .map_err(unencodable)?;
         let mut progress =

@@ -97,9 +97,14 @@ impl Sessions {
 
     /// Generation of the live connection, if there is one. Unique for every connection ever opened.
     pub(crate) fn generation(&self, address: &Arc<str>, purpose: Purpose) -> Option<u64> {
+        self.live(address, purpose).map(|session| session.generation())
+    }
+
+    /// The live connection, if there is one.
+    pub(crate) fn live(&self, address: &Arc<str>, purpose: Purpose) -> Option<Arc<Session>> {
         let key = Key { address: Arc::clone(address), purpose };
         let slot = lock(&self.slots).get(&key).cloned()?;
-        slot.usable().map(|session| session.generation())
+        slot.usable()
     }
 
     /// Removes every connection to an address from the pool. Requests in flight still get their responses.

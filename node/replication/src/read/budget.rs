@@ -1,7 +1,7 @@
 //! Limits the bytes that all partitions of a node hold between reading and acknowledgement.
 //!
 //! Nothing waits for the budget. A partition that holds nothing may always read; others read ahead only while there is
-//! room. So each partition exceeds the budget by at most one pull, none starves, and a blocked target does not affect
+//! room. So each partition exceeds the budget by at most one read, none starves, and a blocked target does not affect
 //! other partitions.
 
 use std::sync::Arc;
@@ -95,6 +95,11 @@ impl Charge {
     /// Returns true if the partition may read more. `own_limit` is its own maximum.
     pub(crate) fn has_room(&self, own_limit: usize) -> bool {
         self.held == 0 || (self.held < own_limit && self.budget.has_room())
+    }
+
+    /// Returns true if the budget of the node is used up.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        !self.budget.has_room()
     }
 
     pub(crate) fn add(&mut self, bytes: usize) {

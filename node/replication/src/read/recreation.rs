@@ -40,9 +40,12 @@ struct LastRead {
 
 impl LastRead {
     fn of(read: &Read) -> Option<Self> {
-        let record = read.records.last()?;
+        read.records.last().map(|record| Self::at(record, read))
+    }
+
+    fn at(record: &Record, read: &Read) -> Self {
         let (offset, position) = (record.queue_offset, record.physical_offset);
-        Some(Self { offset, fingerprint: record.fingerprint(), position, end: read.bounds.maximum })
+        Self { offset, fingerprint: record.fingerprint(), position, end: read.bounds.maximum }
     }
 
     /// True if the commit log has room for a new queue between this record and a later one.
@@ -50,6 +53,16 @@ impl LastRead {
         let between = record.physical_offset.saturating_sub(self.position);
         record.queue_offset > self.offset && between >= self.end.saturating_mul(SMALLEST_RECORD)
     }
+}
+
+/// True if the commit log has room for a new queue between two records of a read, which may come from several pulls.
+fn jumps_within(read: &Read) -> bool {
+    // The pulls asked only for records that the queue had at the first one.
+    let room = read.records.last().map_or(0, |last| last.queue_offset.saturating_mul(SMALLEST_RECORD));
+    read.records.iter().zip(read.records.iter().skip(1)).any(|(record, next)| {
+        let between = next.physical_offset.saturating_sub(record.physical_offset);
+        between >= room && between.saturating_sub(i64::try_from(record.encoded_len()).unwrap_or(0)) >= room
+    })
 }
 
 impl<S: Source> RecreationGuard<S> {
@@ -86,7 +99,8 @@ impl<S: Source> Queue for RecreationGuard<S> {
         let read = self.source.read(offset, maximum_messages, wait).await?;
         let Some(first) = read.records.first() else { return Ok(read) };
         let before = *self.last();
-        if let Some(before) = before.filter(|before| before.leaves_room_before(first)) {
+        let before = before.filter(|before| before.leaves_room_before(first));
+        if let Some(before) = before.or_else(|| jumps_within(&read).then(|| LastRead::at(first, &read))) {
             // Boxed, because every read contains this future.
             Box::pin(self.expect_unchanged(before)).await?;
         }
@@ -138,6 +152,15 @@ mod tests {
             assert!(first_at(&guard, 20).await.unwrap_err().why.contains("another message at offset 19"));
         }
         assert_eq!(first_at(&guard, 0).await, Ok(Some(0)), "an operator restarts it");
+    }
+
+    #[tokio::test]
+    async fn a_jump_within_a_read_has_its_first_record_read_again() {
+        let (queue, guard) = guarded(140);
+        // Messages of other queues.
+        queue.truncate(40);
+        queue.append_all([message(7)]);
+        assert_eq!((first_at(&guard, 20).await, queue.reads()), (Ok(Some(20)), 2));
     }
 
     #[tokio::test]

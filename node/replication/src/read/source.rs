@@ -22,6 +22,7 @@ use crate::gauge::PartitionGauge;
 use crate::ports::{Bounds, LeftOut, Source};
 use crate::read::budget::Charge;
 use crate::read::fetch::{Fetched, ReadPosition, Reading, fetch};
+use crate::settings::ONE_PULL;
 use crate::write::batching::{Batcher, PreparedSend};
 
 /// With a backlog, a send is returned only once this many bytes are staged. Larger sends are more efficient, and in a
@@ -190,7 +191,11 @@ impl<S: Source> Reader<S> {
     async fn step(&mut self, staged: &mut Batcher) {
         // Needed on every call: a pending fetch may not have been polled for a while.
         self.gauge.source_asked(self.reading.settings.poll_wait);
-        let ask = || -> Fetching { Box::pin(fetch(Arc::clone(&self.reading), self.place)) };
+        let ask = || -> Fetching {
+            let at_most =
+                if self.charge.is_exhausted() { self.place.at_most.min(ONE_PULL) } else { self.place.at_most };
+            Box::pin(fetch(Arc::clone(&self.reading), ReadPosition { at_most, ..self.place }))
+        };
         let fetched = self.fetching.get_or_insert_with(ask).await;
         self.fetching = None;
         if !matches!(fetched, Err(PartitionExit::SourceUnavailable { .. })) {

@@ -5,6 +5,7 @@
 //! undecodable record is an error and is never skipped.
 
 mod answer;
+pub(crate) mod backlog;
 pub(crate) mod suggestions;
 
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test stops at the first surprise")]
 
 mod admin;
+mod backlog;
 mod credentials;
 mod identity;
 mod permits;

@@ -34,8 +34,8 @@ pub(super) const KEYS: &[Key] = &[
         1_024,
         1,
         65_535,
-        "How many messages a pull asks for. Stock brokers return at most 32, and 8 from disk, unless \
-         maxTransferCountOnMessageInMemory and its kin were raised.",
+        "How many messages a read asks for. Stock brokers return at most 32 for a pull, and 8 from disk, unless \
+         maxTransferCountOnMessageInMemory and its kin were raised. So a backlog is read with several pulls at once.",
     ),
     integer(
         "replication.poll_wait_ms",

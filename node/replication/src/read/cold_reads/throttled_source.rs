@@ -17,6 +17,7 @@ use crate::ports::{Bounds, Queue, Read, Source};
 use crate::read::cold_reads::quota::{HOLDS, Turn};
 use crate::read::cold_reads::{ColdReadQuota, HistoryReads};
 use crate::request_error::RequestError;
+use crate::settings::ONE_PULL;
 
 /// Interval at which a pause is recorded, so that a long one is visible while it lasts.
 const PIECE: Duration = Duration::from_secs(1);
@@ -145,7 +146,9 @@ impl<S: Source> Queue for ThrottledSource<S> {
         self.give_way().await;
         // The source may take as long as without a pause.
         self.shared.gauge.source_asked(wait);
-        let read = self.source.read(offset, maximum_messages, wait).await?;
+        // Bytes count only after the read, so a large one could exceed the broker's limit.
+        let at_most = if self.shared.quota.bytes().is_some() { ONE_PULL } else { maximum_messages };
+        let read = self.source.read(offset, maximum_messages.min(at_most), wait).await?;
         self.shared.note(&read);
         Ok(read)
     }

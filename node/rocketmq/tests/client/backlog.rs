@@ -1,0 +1,65 @@
+//! Several pulls at once.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use causeway_rocketmq::stub::{Fault, Stub};
+use causeway_rocketmq::wire::code::request::PULL_MESSAGE;
+use causeway_rocketmq::{Client, Pull, PullRequest};
+
+use crate::{from, pair, pair_with_short_timeout, queue};
+
+fn append(stub: &Stub, messages: usize, bytes: usize) {
+    for _ in 0..messages {
+        stub.store().append("t", 0, &vec![b'x'; bytes], b"").unwrap();
+    }
+}
+
+/// Offsets that one read returns, without a gap, and the number of its pulls.
+async fn read(stub: &Stub, client: &Client, offset: i64, maximum_messages: u32) -> (Range<i64>, u64) {
+    let before = stub.requests(PULL_MESSAGE);
+    let (pulled, _) = client.pull_backlog(&queue(0), &PullRequest { maximum_messages, ..from(offset) }).await.unwrap();
+    let Pull::Found { records, next_offset, bytes, .. } = pulled else { panic!("{pulled:?}") };
+    assert!(records.iter().map(|record| record.queue_offset).eq(offset..next_offset));
+    assert_eq!(bytes, records.iter().map(|record| record.encoded_len()).sum::<usize>());
+    (offset..next_offset, stub.requests(PULL_MESSAGE) - before)
+}
+
+#[tokio::test]
+async fn a_read_ends_at_its_size_at_the_requested_number_or_at_the_last_full_page() {
+    let (stub, client) = pair().await;
+    append(&stub, 400, 1_024);
+    assert_eq!(read(&stub, &client, 0, 1_024).await, (0..256, 8));
+    assert_eq!(read(&stub, &client, 0, 100).await, (0..96, 3));
+    assert_eq!(read(&stub, &client, 0, 32).await, (0..32, 1));
+    assert_eq!(read(&stub, &client, 300, 1_024).await, (300..396, 3));
+    assert_eq!(read(&stub, &client, 396, 1_024).await, (396..400, 1));
+}
+
+#[tokio::test]
+async fn large_pages_are_read_one_at_a_time_and_a_short_one_ends_the_read() {
+    let (stub, client) = pair().await;
+    append(&stub, 40, 1_024);
+    append(&stub, 200, 20_000);
+    let (offsets, pulls) = read(&stub, &client, 0, 1_024).await;
+    assert!((41..64).contains(&offsets.end) && pulls == 7, "{offsets:?} in {pulls} pulls");
+    assert_eq!(read(&stub, &client, 40, 1_024).await.1, 1);
+}
+
+#[tokio::test]
+async fn a_page_that_fails_leaves_no_gap_and_loses_no_first_page() {
+    let late = Fault::Delay(Duration::from_millis(50));
+    let busy = Fault::Answer(2, "busy".to_owned());
+    for (fault, end) in [(late, 128), (busy, 32), (Fault::Close, 32), (Fault::Silence, 32)] {
+        let (stub, client) =
+            if matches!(fault, Fault::Silence) { pair_with_short_timeout().await } else { pair().await };
+        append(&stub, 128, 100);
+        // The route is known before a short timeout can matter.
+        while client.route("t").await.is_err() || client.pull(&queue(0), &from(0)).await.is_err() {}
+        stub.fault(PULL_MESSAGE, Fault::NotifyFirst);
+        stub.fault(PULL_MESSAGE, fault.clone());
+        let (offsets, _) = read(&stub, &client, 0, 1_024).await;
+        // The stub handles requests concurrently, so any further page may get the fault.
+        assert!(offsets.end >= end && (end == 128 || offsets.end < 128), "{fault:?}: {offsets:?}");
+    }
+}
