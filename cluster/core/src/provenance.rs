@@ -290,21 +290,7 @@ fn push_hex(out: &mut Vec<u8>, value: u64) {
 }
 
 fn push_decimal(out: &mut Vec<u8>, value: i64) {
-    if value < 0 {
-        out.push(b'-');
-    }
-    // Collects the digits from last to first, and appends them at once.
-    let mut digits = [0; 20];
-    let (mut rest, mut length) = (value.unsigned_abs(), 0_usize);
-    for place in digits.iter_mut().rev() {
-        *place = hex_digit(rest % 10);
-        length = length.saturating_add(1);
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(digits.get(digits.len().saturating_sub(length)..).unwrap_or_default());
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
 fn is_plain(byte: u8) -> bool {

@@ -195,7 +195,8 @@ impl PropertyWriter {
         let offset = record.queue_offset;
         let accounts_from = self.after_last_copy.map_or(offset, |after| after.min(offset));
         stamp.write(&mut self.provenance, passed, accounts_from..=offset, born);
-        add(PROPERTY, &self.provenance, out);
+        // The writer of the provenance escapes all text.
+        properties::append_valid(PROPERTY, &self.provenance, out);
         if let Some(body) = &self.source_body {
             add(SOURCE_BODY_PROPERTY, body.as_bytes(), out);
         }

@@ -6,7 +6,7 @@
 //! has the same layout ([`super::sys_flag::is_inner_batch`]). A batch never exceeds its byte limit, and a refused
 //! message leaves no partial data.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use super::reader::Reader;
 
@@ -87,12 +87,10 @@ impl Batch {
         }
         let start = self.buffer.len();
         let body_length = i32::try_from(body.len()).map_err(|_| Error::Full { needed, left })?;
-        self.buffer.extend_from_slice(&[0; 12]);
-        self.buffer.put_i32(flag);
-        self.buffer.put_i32(body_length);
+        self.buffer.extend_from_slice([0, 0, 0, flag, body_length].map(i32::to_be_bytes).as_flattened());
         self.buffer.extend_from_slice(body);
         let place = self.buffer.len();
-        self.buffer.put_u16(0);
+        self.buffer.extend_from_slice(&[0; 2]);
         write(&mut self.buffer);
         let written = self.close(start, place, left);
         match written {

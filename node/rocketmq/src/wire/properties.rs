@@ -6,8 +6,8 @@
 //! 4.9 and 5.3 append their own properties directly to it.
 
 use bytes::{BufMut as _, BytesMut};
+use memchr::memchr2;
 use memchr::memmem::Finder;
-use memchr::{memchr, memchr2};
 
 pub use remembered::Remembered;
 pub use reserved::{Disposition, reserved};
@@ -65,7 +65,7 @@ fn entries(properties: &[u8]) -> impl Iterator<Item = &[u8]> {
         if rest.is_empty() {
             return None;
         }
-        let (entry, after) = match memchr(END, rest).and_then(|end| rest.split_at_checked(end)) {
+        let (entry, after) = match position(END, rest).and_then(|end| rest.split_at_checked(end)) {
             Some((entry, after)) => (entry, after.get(1..).unwrap_or_default()),
             None => (rest, Default::default()),
         };
@@ -74,9 +74,25 @@ fn entries(properties: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
+/// First position of a byte, eight at a time. Properties are so short that a call to memchr costs more than the search.
+fn position(wanted: u8, bytes: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let (words, tail) = bytes.as_chunks::<8>();
+    let mut before = 0_usize;
+    for word in words {
+        let zeroed = u64::from_le_bytes(*word) ^ ONES.wrapping_mul(wanted.into());
+        // The lowest bit that is set belongs to the first zero byte.
+        let marks = zeroed.wrapping_sub(ONES) & !zeroed & (ONES << 7);
+        if marks != 0 {
+            return before.checked_add(usize::try_from(marks.trailing_zeros() / 8).ok()?);
+        }
+        before = before.saturating_add(8);
+    }
+    before.checked_add(tail.iter().position(|byte| *byte == wanted)?)
+}
+
 fn pair(entry: &[u8]) -> Option<(&[u8], &[u8])> {
-    // Names are short: a simple loop is cheaper than a call to memchr.
-    let name_length = entry.iter().position(|byte| *byte == NAME_END)?;
+    let name_length = position(NAME_END, entry)?;
     let (name, value) = entry.split_at_checked(name_length)?;
     let value = value.get(1..)?;
     (!name.is_empty() && !value.is_empty()).then_some((name, value))
@@ -135,17 +151,34 @@ pub fn append(name: &str, value: &[u8], out: &mut BytesMut) -> Result<(), Error>
     if bad_name || value.is_empty() || memchr2(NAME_END, END, value).is_some() {
         return Err(Error::NotAProperty);
     }
+    append_valid(name, value, out);
+    Ok(())
+}
+
+/// Like [`append`], for a name and a value that cannot be empty or contain a separator.
+#[inline]
+pub fn append_valid(name: &str, value: &[u8], out: &mut BytesMut) {
     out.reserve(name.len().saturating_add(value.len()).saturating_add(2));
     out.extend_from_slice(name.as_bytes());
-    out.put_u8(NAME_END);
+    out.extend_from_slice(&[NAME_END]);
     out.extend_from_slice(value);
-    out.put_u8(END);
-    Ok(())
+    out.extend_from_slice(&[END]);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_byte_is_found_where_a_plain_search_finds_it(
+            bytes in proptest::collection::vec(proptest::sample::select(&[0, 1, 2, 3, b'a', b'b', 0x81, 0x82][..]), 0..40),
+        ) {
+            for wanted in [NAME_END, END] {
+                proptest::prop_assert_eq!(position(wanted, &bytes), bytes.iter().position(|byte| *byte == wanted));
+            }
+        }
+    }
 
     const STORED: &[u8] =
         b"TAGS\x01a\x02DELAY\x013\x02mine\x01x\x02WAIT\x01false\x02color\x01red\x01ish\x02TRAN_MSG\x01true\x02CLUSTER\x01c";
