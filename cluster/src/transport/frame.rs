@@ -23,7 +23,7 @@ use super::error::ConnectionError;
 
 /// Minimum buffer size for reading, and maximum size allocated ahead of the received data, in bytes.
 const READ_BYTES: usize = 16 * 1024;
-const READ_AHEAD_BYTES: usize = 256 * 1024;
+const READ_AHEAD_BYTES: usize = 512 * 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Frame {
@@ -285,7 +285,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Taken::Frame(frame) => return Ok(frame),
                 Taken::Missing(missing) => missing,
             };
-            self.buffer.reserve(missing.clamp(READ_BYTES, READ_AHEAD_BYTES));
+            // Growing moves what was read, so the end of a frame uses the room that is left.
+            if self.buffer.spare_capacity_mut().len() < missing.min(READ_AHEAD_BYTES) {
+                self.buffer.reserve(missing.clamp(READ_BYTES, READ_AHEAD_BYTES));
+            }
             match timeout(self.silence, self.stream.read_buf(&mut self.buffer)).await {
                 Ok(Ok(0)) => return Err(ConnectionError::Closed),
                 Ok(Ok(_)) => {}

@@ -120,6 +120,7 @@ impl<S: Source> Following<S> {
             if let Some(tracer) = &mut self.tracer {
                 tracer.answered(asked.elapsed(), None);
             }
+            gathered.get_or_insert_with(empty).writer.reserve(&read.records);
             for record in &read.records {
                 if gathered.as_ref().is_some_and(|gathered| !gathered.writer.has_room(record)) {
                     self.flush(gathered.take()).await?;

@@ -26,6 +26,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::relay::compression::{Compression, Packing, pack, unpack};
 
+/// Room for a usual head in front of the records, so that they need not be copied behind it.
+const HEAD_ROOM: usize = 128;
+
 /// Maximum head of a reply, in bytes.
 const MAXIMUM_HEAD_BYTES: usize = 128 * 1024;
 
@@ -245,6 +248,7 @@ impl Reason {
 
 pub(crate) struct BatchWriter {
     pieces: Vec<PieceHead>,
+    /// The records, behind [`HEAD_ROOM`].
     raw: BytesMut,
     left_out: u64,
     traces: Option<Vec<Trace>>,
@@ -252,7 +256,7 @@ pub(crate) struct BatchWriter {
 
 impl BatchWriter {
     pub(crate) fn new() -> Self {
-        Self { pieces: Vec::new(), raw: BytesMut::new(), left_out: 0, traces: None }
+        Self { pieces: Vec::new(), raw: BytesMut::zeroed(HEAD_ROOM), left_out: 0, traces: None }
     }
 
     /// Includes traces in the batch.
@@ -268,7 +272,12 @@ impl BatchWriter {
 
     /// Uncompressed size of the records.
     pub(crate) fn bytes(&self) -> usize {
-        self.raw.len()
+        self.raw.len().saturating_sub(HEAD_ROOM)
+    }
+
+    /// Allocates memory for these records at once.
+    pub(crate) fn reserve(&mut self, records: &[Record]) {
+        self.raw.reserve(records.iter().map(Record::encoded_len).fold(0, usize::saturating_add));
     }
 
     /// True if another record can be added or dropped.
@@ -278,7 +287,7 @@ impl BatchWriter {
     }
 
     fn bytes_with(&self, record: &Record) -> usize {
-        self.raw.len().saturating_add(record.encoded_len())
+        self.bytes().saturating_add(record.encoded_len())
     }
 
     /// Number of dropped messages.
@@ -326,7 +335,7 @@ impl BatchWriter {
 
     /// Encodes the message, compressed if that saves enough. Returns whether it was compressed.
     pub(crate) fn finish(self, answered: Answered, bounds: Bounds, compression: Compression) -> (Bytes, bool) {
-        let (packing, packed) = pack(compression, &self.raw).unzip();
+        let (packing, packed) = pack(compression, self.raw.get(HEAD_ROOM..).unwrap_or_default()).unzip();
         let packing = packing.unwrap_or(Packing::Plain);
         let bounds = (bounds.minimum, bounds.maximum);
         let pieces = self.pieces;
@@ -334,9 +343,23 @@ impl BatchWriter {
             None => Head::Batch { answered, bounds, pieces, packing },
             Some(traces) => Head::Traced(answered, bounds, pieces, packing, traces),
         };
-        let is_packed = packed.is_some();
-        (message(&head, packed.as_deref().unwrap_or(&self.raw)), is_packed)
+        match packed {
+            Some(packed) => (message(&head, &packed), true),
+            None => (in_place(&message(&head, &[]), self.raw), false),
+        }
     }
+}
+
+/// Puts a head in front of the records of a [`BatchWriter`].
+fn in_place(head: &[u8], mut raw: BytesMut) -> Bytes {
+    // A batch keeps its whole allocation while it waits, so one that is mostly empty is copied too.
+    let is_dense = raw.len() >= raw.capacity() / 4;
+    let Some(unused) = HEAD_ROOM.checked_sub(head.len()).filter(|_| is_dense) else {
+        return [head, raw.get(HEAD_ROOM..).unwrap_or_default()].concat().into();
+    };
+    raw.advance(unused);
+    raw.iter_mut().zip(head).for_each(|(place, byte)| *place = *byte);
+    raw.freeze()
 }
 
 fn message(head: &Head, rest: &[u8]) -> Bytes {
