@@ -8,6 +8,7 @@ use std::thread::spawn;
 use zeroize::Zeroizing;
 
 use super::*;
+use crate::protocol::WireSpan;
 use crate::{Identifiers, Kind, SpanContext, Value};
 
 /// A received request: path, credential and body.
@@ -89,7 +90,8 @@ fn spans(count: usize) -> Vec<Span> {
 }
 
 fn read_spans(body: &[u8]) -> Vec<WireSpan> {
-    TraceRequest::decode(body).unwrap().resources.remove(0).scopes.remove(0).spans
+    let spans = TraceRequest::decode(body).unwrap().resources.remove(0).scopes.remove(0).spans;
+    spans.iter().map(|span| WireSpan::decode(span.as_slice()).unwrap()).collect()
 }
 
 fn sample(figures: &Figures) -> [u64; 3] {

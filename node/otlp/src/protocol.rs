@@ -3,7 +3,10 @@
 //! Written by hand for prost; the field numbers define the protocol. A member of a oneof is an optional field here,
 //! which has the same encoding. Tests compare it with OpenTelemetry's own messages.
 
+use std::collections::HashMap;
 use std::time::SystemTime;
+
+use prost::Message as _;
 
 use crate::{Attribute, Kind, Span, Value};
 
@@ -26,8 +29,9 @@ pub(crate) struct ResourceSpans {
 pub(crate) struct ScopeSpans {
     #[prost(message, optional, tag = "1")]
     pub(crate) scope: Option<Scope>,
-    #[prost(message, repeated, tag = "2")]
-    pub(crate) spans: Vec<WireSpan>,
+    /// Each an encoded [`WireSpan`].
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub(crate) spans: Vec<Vec<u8>>,
 }
 
 /// Request to `/v1/metrics`.
@@ -236,9 +240,23 @@ impl From<&Attribute> for KeyValue {
     }
 }
 
+/// Encodes spans, and the attributes that they share only once: concatenated messages are read as one.
+pub(crate) fn encode_spans(spans: &[Span]) -> Vec<Vec<u8>> {
+    let mut known = HashMap::new();
+    let encode = |span: &Span| {
+        let shared: &mut Vec<u8> = known.entry(span.shared.as_ptr()).or_insert_with(|| {
+            let attributes = span.shared.iter().map(KeyValue::from).collect();
+            WireSpan { attributes, ..WireSpan::default() }.encode_to_vec()
+        });
+        [shared.as_slice(), &WireSpan::from(span).encode_to_vec()].concat()
+    };
+    spans.iter().map(encode).collect()
+}
+
+/// Leaves out the shared attributes.
 impl From<&Span> for WireSpan {
     fn from(span: &Span) -> Self {
-        let mut attributes: Vec<KeyValue> = span.shared.iter().chain(&span.own).map(KeyValue::from).collect();
+        let mut attributes: Vec<KeyValue> = span.own.iter().map(KeyValue::from).collect();
         attributes.extend(span.error.map(|error| text("error.type", error)));
         Self {
             trace: span.context.trace.to_vec(),

@@ -259,7 +259,9 @@ impl MessageTracer {
 
     /// Exports all completed spans.
     pub(crate) fn flush(&mut self) {
-        self.tracer.export(std::mem::take(&mut self.over));
+        if !self.over.is_empty() {
+            self.tracer.export(std::mem::take(&mut self.over));
+        }
     }
 }
 
