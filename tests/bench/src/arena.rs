@@ -24,7 +24,7 @@ pub(crate) const BODY: usize = 1024;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Timeout of one run.
-const COPY_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Cost of a run.
 #[derive(Debug, Clone, Copy)]

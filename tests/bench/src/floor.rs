@@ -17,14 +17,30 @@ const BEFORE_BODY: usize = 88;
 /// Bits of sysFlag for IPv6 hosts; the benchmark's producer connects over IPv4.
 const IPV6_BITS: i32 = 0x30;
 
+/// Position of the born timestamp in a stored record.
+const BORN: usize = 40;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sends {
+    Batches,
+    /// Each message alone, with its born timestamp, and one at a time, which keeps their order.
+    Singles,
+}
+
 /// Copies so many messages of each queue, and returns the cost of this process meanwhile.
-pub(crate) fn copy(broker: &str, source: &str, target: &str, queues: u32, messages_per_queue: u64) -> Cost {
+pub(crate) fn copy(
+    broker: &str,
+    (source, target): (&str, &str),
+    queues: u32,
+    messages_per_queue: u64,
+    sends: Sends,
+) -> Cost {
     let own_cpu = || cpu_seconds(std::process::id());
     let (started, before) = (Instant::now(), own_cpu());
     let messages = i64::try_from(messages_per_queue).expect("a count");
     std::thread::scope(|scope| {
         for queue in 0..queues {
-            scope.spawn(move || Copier::connect(broker, source, target, queue).run(messages));
+            scope.spawn(move || Copier::connect(broker, source, target, queue).run(messages, sends));
         }
     });
     let seconds = started.elapsed().as_secs_f64();
@@ -52,7 +68,7 @@ impl Copier {
         }
     }
 
-    fn run(mut self, messages: i64) {
+    fn run(mut self, messages: i64, sends: Sends) {
         let mut offset = 0;
         let (mut page, mut answer, mut batch) = (Vec::new(), Vec::new(), Vec::new());
         self.ask(offset);
@@ -69,11 +85,24 @@ impl Copier {
             if offset < messages {
                 self.ask(offset);
             }
-            self.write_batch(&batch);
-            read_frame(&mut self.send, &mut answer);
-            let (code, _) = parse(&answer);
-            assert_eq!(code, 0, "the target refused a batch: {}", String::from_utf8_lossy(&answer));
+            if sends == Sends::Batches {
+                self.send(&batch, 1, &mut answer);
+                continue;
+            }
+            let (mut records, mut copies) = (&page[body..], &batch[..]);
+            while !records.is_empty() {
+                let born = i64::from_be_bytes(records[BORN..BORN + 8].try_into().expect("eight bytes"));
+                let (copy, rest) = copies.split_at(integer(copies, 0) as usize);
+                self.send(copy, born, &mut answer);
+                (records, copies) = (&records[integer(records, 0) as usize..], rest);
+            }
         }
+    }
+
+    fn send(&mut self, batch: &[u8], born: i64, answer: &mut Vec<u8>) {
+        self.write_batch(batch, born);
+        read_frame(&mut self.send, answer);
+        assert_eq!(parse(answer).0, 0, "the target refused a batch: {}", String::from_utf8_lossy(answer));
     }
 
     fn ask(&mut self, offset: i64) {
@@ -88,11 +117,11 @@ impl Copier {
         write_frame(&mut self.pull, &header, &[]);
     }
 
-    fn write_batch(&mut self, batch: &[u8]) {
+    fn write_batch(&mut self, batch: &[u8], born: i64) {
         self.opaque += 1;
         let header = format!(
             "{{\"code\":320,\"language\":\"CPP\",\"version\":401,\"opaque\":{},\"flag\":0,\"extFields\":{{\"a\":\"FLOOR\",\
-             \"b\":\"{}\",\"c\":\"TBW102\",\"d\":\"4\",\"e\":\"{}\",\"f\":\"0\",\"g\":\"1\",\"h\":\"0\",\"i\":\"\",\
+             \"b\":\"{}\",\"c\":\"TBW102\",\"d\":\"4\",\"e\":\"{}\",\"f\":\"0\",\"g\":\"{born}\",\"h\":\"0\",\"i\":\"\",\
              \"j\":\"0\",\"k\":\"false\",\"l\":\"0\",\"m\":\"true\"}}}}",
             self.opaque, self.target, self.queue
         );

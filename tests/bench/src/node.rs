@@ -1,7 +1,9 @@
-//! One node beside a minimal copier and a plain Java bridge.
+//! One node beside a minimal copier, a plain Java bridge, rocketmq-connect and MirrorMaker 2.
 
 mod contest;
 mod memory;
+mod mirror_maker;
+mod replicator;
 mod report;
 
 use clap::Args;
@@ -44,7 +46,10 @@ pub(super) fn run(options: &Options) -> Option<String> {
     }
     contest.measure(Contender::BridgeBatches, 0, messages / 10);
     contest.measure(Contender::BridgeSingles, 0, (messages / 20).max(8000));
+    contest.measure(Contender::FloorSingles, 0, messages / 2);
     contest.measure(Contender::Exact, 0, messages);
+    contest.measure(Contender::Replicator, 0, messages / 5);
+    contest.measure(Contender::MirrorMaker, 0, messages);
     let costs = contest.costs;
     eprintln!("measuring latency");
     let latency = steady(&arena, options);

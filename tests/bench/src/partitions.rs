@@ -9,7 +9,7 @@ use clap::Args;
 use super::arena::{Arena, BODY};
 use causeway_tests::measure::page::{missed, processor, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
-use cluster::{Outcome, Plan, measure};
+use cluster::{Outcome, Plan, measure, measure_restarts};
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
@@ -49,10 +49,10 @@ pub(super) fn run(options: &Options) -> String {
         let outcome = measure(&arena.cluster, &plan, label, &folder, &|line| eprintln!("{label}: {line}"));
         (plan, outcome)
     });
-    page(&outcomes)
+    page(&outcomes, measure_restarts(&arena.cluster, &plan(None), &arena.folder().join("restart")))
 }
 
-fn page(outcomes: &[(Plan, Outcome)]) -> String {
+fn page(outcomes: &[(Plan, Outcome)], restarts: [Duration; 2]) -> String {
     let (plan, first) = outcomes.first().expect("there are two runs");
     let mut out = section(
         "Many partitions",
@@ -89,9 +89,15 @@ fn page(outcomes: &[(Plan, Outcome)]) -> String {
     out += table.text();
     out += "\nA node reports the progress of all its partitions at once, and every voter syncs each report. So there are as many \
             syncs as nodes divided by the interval, whatever the number of partitions.\n";
+    let [stopped, killed] = restarts.map(|time| time.as_secs_f64());
+    out += &format!(
+        "\n**Restart** of a single node with all partitions, from its start until each has copied a new message: \
+         {stopped:.1} s after a stop, {killed:.1} s after a kill.\n"
+    );
     let (memory, syncs) = (first.most(|node| node.peak_mib), first.most(|node| node.syncs));
     out + &missed(&[
         ("at most 256 MiB on each node", format!("{memory:.0} MiB"), memory <= 256.0),
         ("at most 10 disk syncs a second on each node", format!("{syncs:.1}"), syncs <= 10.0),
+        ("all partitions copy 2 s after a restart", format!("{stopped:.1} s"), stopped <= 2.0),
     ])
 }

@@ -139,6 +139,11 @@ fn page(costs: &BTreeMap<Rule, Vec<Cost>>, messages: u64) -> String {
         ]);
     }
     out += table.text();
-    let worst = [Rule::Tag, Rule::Sql, Rule::Pattern].map(ratio).into_iter().fold(0.0, f64::max);
-    out + &missed(&[("filters on tag and properties at most 1.3 x no rule", format!("{worst:.2} x"), worst <= 1.3)])
+    let worst = |rules: &[Rule]| rules.iter().map(|rule| ratio(*rule)).fold(0.0, f64::max);
+    let (filters, bodies) =
+        (worst(&[Rule::Tag, Rule::Sql, Rule::Pattern]), worst(&[Rule::BodyPattern, Rule::Template]));
+    out + &missed(&[
+        ("filters on tag and properties at most 1.3 x no rule", format!("{filters:.2} x"), filters <= 1.3),
+        ("rules on a JSON body at most 2 x no rule", format!("{bodies:.2} x"), bodies <= 2.0),
+    ])
 }

@@ -158,7 +158,7 @@ fn page(runs: &BTreeMap<Traced, Vec<Run>>, messages: u64) -> String {
     }
     out += table.text();
     let share = ratio(Traced::Hundredth);
-    let mut goals = vec![("1 % of the messages at most 1.1 x off", format!("{share:.2} x"), share <= 1.1)];
+    let mut goals = vec![("1 % of the messages at most 1.03 x off", format!("{share:.2} x"), share <= 1.03)];
     if runs.contains_key(&Traced::Absent) {
         let off = 1.0 / ratio(Traced::Absent);
         goals.push(("off at most 1.05 x the build without traces", format!("{off:.2} x"), off <= 1.05));

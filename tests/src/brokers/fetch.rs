@@ -55,7 +55,7 @@ pub fn cache() -> PathBuf {
 }
 
 /// Runs `build` unless `folder` holds a complete result. Other processes wait meanwhile.
-pub(crate) fn once(folder: &Path, build: impl FnOnce()) {
+pub fn once(folder: &Path, build: impl FnOnce()) {
     let whole = folder.join(".complete");
     if whole.exists() {
         return;
@@ -74,7 +74,8 @@ pub(crate) fn once(folder: &Path, build: impl FnOnce()) {
     }
 }
 
-fn fetch(name: &str, project: &str) -> PathBuf {
+/// Folder with the jars of a Maven project. Fetches them the first time.
+pub fn fetch(name: &str, project: &str) -> PathBuf {
     // A changed project file gets another folder, so a cache never has the jars of an older file.
     let folder = cache().join(format!("{name}-{}", &crate::checker::hex_digest(project.as_bytes())[..8]));
     let jars = folder.join("lib");

@@ -24,8 +24,7 @@ mod version;
 
 pub use broker::Broker;
 pub use cluster::Cluster;
-pub(crate) use fetch::once;
-pub use fetch::{broker_jars, cache, client_jars, grpc_client_jars, kafka_jars, sdk_jars};
+pub use fetch::{broker_jars, cache, client_jars, fetch, grpc_client_jars, kafka_jars, once, sdk_jars};
 pub use proxy::Proxy;
 pub use settings::{Access, Acl, ClusterSettings, Credentials, IpVersion, MASTERS, Slaves};
 pub use shape::Shape;

@@ -58,7 +58,7 @@ impl Kafka {
             ),
             format!("listener.name.sasl_ssl.scram-sha-512.{login}.scram.ScramLoginModule required;"),
             "transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1".to_owned(),
-            "transaction.state.log.num.partitions=1".to_owned(),
+            "transaction.state.log.num.partitions=1\noffsets.topic.replication.factor=1".to_owned(),
             "auto.create.topics.enable=false\nlog.cleaner.dedupe.buffer.size=2097152".to_owned(),
         ];
         fs::write(&settings, properties.join("\n")).unwrap();

@@ -5,8 +5,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use super::{mirror_maker, replicator};
 use crate::arena::{Arena, Cost, QUEUES, SOURCE, stream};
-use crate::floor;
+use crate::floor::{self, Sends};
 use causeway_tests::java;
 use causeway_tests::scenario::node::{NewStream, NodeSettings};
 
@@ -15,10 +16,14 @@ pub(super) enum Contender {
     Floor,
     /// Causeway with its defaults.
     Carried,
+    /// The floor, and each copy keeps its born timestamp.
+    FloorSingles,
     /// Causeway, and each copy keeps its born timestamp.
     Exact,
     BridgeBatches,
     BridgeSingles,
+    Replicator,
+    MirrorMaker,
 }
 
 impl Contender {
@@ -27,9 +32,12 @@ impl Contender {
         match self {
             Self::Floor => "minimum: pull and send batches, nothing else",
             Self::Carried => "Causeway, `born_timestamp = carried`",
+            Self::FloorSingles => "minimum that keeps born timestamps: single sends",
             Self::Exact => "Causeway, `born_timestamp = exact`",
             Self::BridgeBatches => "Java bridge, batches of 32",
             Self::BridgeSingles => "Java bridge, single sends",
+            Self::Replicator => "replicator of rocketmq-connect 85da68c",
+            Self::MirrorMaker => "MirrorMaker 2, on Kafka 4.1.1",
         }
     }
 }
@@ -50,21 +58,24 @@ impl<'a> Contest<'a> {
     pub(super) fn measure(&mut self, contender: Contender, round: usize, messages: u64) {
         let target = format!("bench-{contender:?}-{round}").to_lowercase();
         let cost = match contender {
-            Contender::Floor => self.floor(&target, messages),
+            Contender::Floor => self.floor(&target, messages, Sends::Batches),
+            Contender::FloorSingles => self.floor(&target, messages, Sends::Singles),
             Contender::Carried => self.causeway(&target, false, messages),
             Contender::Exact => self.causeway(&target, true, messages),
             Contender::BridgeBatches => self.bridge(&target, true, messages),
             Contender::BridgeSingles => self.bridge(&target, false, messages),
+            Contender::Replicator => replicator::copy(self.arena, &target, messages),
+            Contender::MirrorMaker => mirror_maker::copy(self.arena.folder(), messages),
         };
         let (name, cpu, rate) = (contender.name(), cost.cpu_per_million, cost.rate);
         eprintln!("round {round}: {name:<45} {cpu:7.2} CPU-s/M {rate:9.0} msg/s");
         self.costs.entry(contender).or_default().push(cost);
     }
 
-    fn floor(&self, target: &str, messages: u64) -> Cost {
+    fn floor(&self, target: &str, messages: u64, sends: Sends) -> Cost {
         self.arena.cluster.admin().create_topic(target, QUEUES);
         let broker = self.arena.cluster.brokers[0].address();
-        floor::copy(&broker, SOURCE, target, QUEUES, messages / u64::from(QUEUES))
+        floor::copy(&broker, (SOURCE, target), QUEUES, messages / u64::from(QUEUES), sends)
     }
 
     fn bridge(&self, target: &str, batches: bool, messages: u64) -> Cost {

@@ -43,7 +43,7 @@ pub(super) fn page(findings: &Findings) -> String {
         "One node",
         &format!(
             "One RocketMQ 5.5.0 broker with default settings is source and target ({}). {} messages of {BODY} bytes in {QUEUES} \
-             queues, born timestamps one millisecond apart; the bridges copy fewer.",
+             queues, born timestamps one millisecond apart; single sends of the minimum copy half of them, the replicator a fifth, the bridges a tenth or less.",
             processor(),
             grouped(*messages)
         ),
@@ -70,7 +70,9 @@ pub(super) fn page(findings: &Findings) -> String {
     out += table.text();
     out += &format!(
         "\nThe minimum has no checkpoint, checksum, provenance, recovery or metrics. `exact` is slow here because every born \
-         timestamp differs, so each message is sent alone.\n\n**Latency** added at {} messages/s, between the store times of \
+         timestamp differs, so each message is sent alone. The replicator and MirrorMaker 2 have four tasks and a heap of 1 GiB, \
+         and count from their first copy, with the warm-up of their JVM. MirrorMaker 2 has another broker, and is here \
+         for orientation.\n\n**Latency** added at {} messages/s, between the store times of \
          source and target: median {} ms, 99th percentile {} ms, maximum {} ms.\n\n**Memory** with {} partitions and a backlog \
          of {} messages: {:.0} MiB before, at most {:.0} MiB while copying.\n",
         grouped(*rate),
@@ -88,12 +90,14 @@ pub(super) fn page(findings: &Findings) -> String {
 fn missed_goals(findings: &Findings) -> String {
     let cpu = findings.against_floor(Contender::Carried, |cost| cost.cpu_per_million);
     let rate = findings.against_floor(Contender::Carried, |cost| cost.rate);
+    let exact = findings.against_floor(Contender::Exact, |cost| cost.cpu_per_million);
     let singles = findings.against_causeway(Contender::BridgeSingles);
     let batches = findings.against_causeway(Contender::BridgeBatches);
     let resident = findings.memory.peak_mib;
     missed(&[
-        ("at most 1.5 x the minimum's CPU", format!("{cpu:.2} x"), cpu <= 1.5),
-        ("at least 0.85 of the minimum's throughput", format!("{rate:.2} x"), rate >= 0.85),
+        ("at most 1.25 x the minimum's CPU", format!("{cpu:.2} x"), cpu <= 1.25),
+        ("at least 0.95 of the minimum's throughput", format!("{rate:.2} x"), rate >= 0.95),
+        ("at most 5 x the minimum's CPU with exact born timestamps", format!("{exact:.1} x"), exact <= 5.0),
         ("at least 20 x less CPU than the bridge with single sends", format!("{singles:.0} x"), singles >= 20.0),
         ("at least 8 x less CPU than the bridge with batches", format!("{batches:.1} x"), batches >= 8.0),
         ("at most 64 MiB for 100 partitions", format!("{resident:.0} MiB"), resident <= 64.0),

@@ -11,7 +11,7 @@ use causeway_tests::measure::raw::{connect, header, send};
 use causeway_tests::members::Members;
 use causeway_tests::scenario::node::{NewStream, Node, NodeSettings};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Timeout for all partitions to run, and for the last copies.
 const COPY_TIMEOUT: Duration = Duration::from_secs(240);
@@ -70,15 +70,8 @@ impl Outcome {
 /// Measures one cluster. Its topics are named after `label`.
 pub(super) fn measure(cluster: &Cluster, plan: &Plan, label: &str, folder: &Path, progress: &dyn Fn(&str)) -> Outcome {
     let broker = cluster.brokers[0].address();
-    let streams: Vec<Names> = (0..plan.topics).map(|number| Names::new(label, number)).collect();
-    for names in &streams {
-        cluster.admin().create_topic(&names.source, plan.queues);
-        cluster.admin().create_topic(&names.target, plan.queues);
-    }
-    // Every queue gets a message: an empty one counts as read only after many seconds.
+    let streams = prepare(cluster, plan, label);
     let all = u64::try_from(plan.partitions()).expect("a count");
-    let mut line = connect(&broker);
-    (0..all).for_each(|number| send_one(&mut line, plan, &streams, number));
     progress("founding the cluster");
     let mut settings = NodeSettings::default();
     if let Some(interval) = plan.checkpoint_interval {
@@ -91,14 +84,7 @@ pub(super) fn measure(cluster: &Cluster, plan: &Plan, label: &str, folder: &Path
         .map(|place| Cost { idle_mib: members.node_mut(place).process().resident_mib(), ..Cost::default() })
         .collect();
     let created = Instant::now();
-    for names in &streams {
-        members.any().create_stream(&NewStream {
-            name: &names.stream,
-            source: ("source", &names.source),
-            target: ("target", &names.target),
-            exact_born_timestamps: false,
-        });
-    }
+    create_streams(&members, &streams);
     wait_running(&members, plan, &streams, created);
     let started = created.elapsed();
     progress(&format!("every partition runs after {:.1} s", started.as_secs_f64()));
@@ -112,6 +98,58 @@ pub(super) fn measure(cluster: &Cluster, plan: &Plan, label: &str, folder: &Path
     let messages = sent.load(Ordering::Relaxed);
     wait_copied(cluster, plan, &streams, messages);
     Outcome { nodes, started }
+}
+
+/// Time from the start of a single node until every partition has copied a new message: after a stop, and after a kill.
+pub(super) fn measure_restarts(cluster: &Cluster, plan: &Plan, folder: &Path) -> [Duration; 2] {
+    let streams = prepare(cluster, plan, "restart");
+    let all = u64::try_from(plan.partitions()).expect("a count");
+    let mut members = Members::found(folder, &["target"], &NodeSettings::default());
+    members.any().register("source", &cluster.access());
+    members.any().register("target", &cluster.access());
+    create_streams(&members, &streams);
+    wait_running(&members, plan, &streams, Instant::now());
+    [(false, 2), (true, 3)].map(|(is_killed, rounds)| {
+        let node = members.node_mut(0);
+        if is_killed {
+            node.kill9();
+        } else {
+            node.stop();
+        }
+        send_to_each(cluster, plan, &streams);
+        let began = Instant::now();
+        node.start_again();
+        wait_copied(cluster, plan, &streams, all * rounds);
+        began.elapsed()
+    })
+}
+
+/// Creates the topics. Every queue gets a message: an empty one counts as read only after many seconds.
+fn prepare(cluster: &Cluster, plan: &Plan, label: &str) -> Vec<Names> {
+    let streams: Vec<Names> = (0..plan.topics).map(|number| Names::new(label, number)).collect();
+    for names in &streams {
+        cluster.admin().create_topic(&names.source, plan.queues);
+        cluster.admin().create_topic(&names.target, plan.queues);
+    }
+    send_to_each(cluster, plan, &streams);
+    streams
+}
+
+fn send_to_each(cluster: &Cluster, plan: &Plan, streams: &[Names]) {
+    let mut line = connect(&cluster.brokers[0].address());
+    let all = u64::try_from(plan.partitions()).expect("a count");
+    (0..all).for_each(|number| send_one(&mut line, plan, streams, number));
+}
+
+fn create_streams(members: &Members, streams: &[Names]) {
+    for names in streams {
+        members.any().create_stream(&NewStream {
+            name: &names.stream,
+            source: ("source", &names.source),
+            target: ("target", &names.target),
+            exact_born_timestamps: false,
+        });
+    }
 }
 
 /// The names of one stream and its topics.
