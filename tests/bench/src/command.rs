@@ -37,7 +37,7 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Benchmark {
-    /// One node beside a minimal copier, a Java bridge, rocketmq-connect and MirrorMaker 2: CPU, throughput, latency, memory
+    /// One node beside a minimal copier and other copiers: CPU, throughput, latency, memory
     Node(node::Options),
     /// Two regions with distance between them: throughput and CPU
     Regions(regions::Options),
