@@ -3,6 +3,8 @@
 //!
 //! Handlers return [`Error`]; nothing else in the API builds an error body.
 
+use std::io::Write as _;
+
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ETAG, IF_MATCH, RETRY_AFTER, WWW_AUTHENTICATE};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
@@ -13,6 +15,8 @@ use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::secrets;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use serde::Serialize;
 
 /// One invalid part of a request.
@@ -265,9 +269,15 @@ pub fn json<T: Serialize>(value: &T) -> HttpResponse {
 }
 
 /// True if the client accepts a response in gzip.
-pub(crate) fn takes_gzip(request: &actix_web::HttpRequest) -> bool {
+pub(crate) fn takes_gzip(request: &HttpRequest) -> bool {
     let accepted = request.headers().get("accept-encoding").and_then(|value| value.to_str().ok());
     accepted.unwrap_or_default().split(',').any(|encoding| encoding.trim() == "gzip")
+}
+
+/// Compresses a body for such a client.
+pub(crate) fn gzip(body: &[u8], level: Compression) -> Option<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), level);
+    encoder.write_all(body).and_then(|()| encoder.finish()).ok()
 }
 
 /// Response with a JSON body and the version of the resource as `ETag`.

@@ -2,7 +2,6 @@
 //!
 //! There is no build step, and nothing is loaded from other sites. The console uses the same API as the command line.
 
-use std::io::Write as _;
 use std::sync::{LazyLock, OnceLock};
 
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH, VARY};
@@ -10,11 +9,10 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError as _, web};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flate2::Compression;
-use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 use crate::eventbridge;
-use crate::http::answer::{Error, takes_gzip};
+use crate::http::answer::{Error, gzip, takes_gzip};
 use crate::http::routing;
 use crate::state::AppState;
 
@@ -98,15 +96,11 @@ fn answer(request: &HttpRequest, path: &str) -> HttpResponse {
         Some("svg") => "image/svg+xml",
         _ => "text/html; charset=utf-8",
     });
-    match takes_gzip(request).then(|| file.compressed.get_or_init(|| compressed(file.content)).as_deref()).flatten() {
+    let compress = || gzip(file.content.as_bytes(), Compression::default());
+    match takes_gzip(request).then(|| file.compressed.get_or_init(compress).as_deref()).flatten() {
         Some(bytes) => response.insert_header((CONTENT_ENCODING, "gzip")).body(bytes),
         None => response.body(file.content),
     }
-}
-
-fn compressed(content: &str) -> Option<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(content.as_bytes()).and_then(|()| encoder.finish()).ok()
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! The answer to `GET /v1/status`, written once for all clients while there are thousands of streams.
 
-use std::io::Write as _;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
 use causeway_core::state::State;
 use flate2::Compression;
-use flate2::write::GzEncoder;
+
+use crate::http::answer::gzip;
 
 /// An answer is used for one second for each such number of streams, which keeps its cost a second constant.
 pub(crate) const STREAMS_A_SECOND: usize = 4_000;
@@ -45,11 +45,7 @@ impl SharedStatus {
 
 impl Written {
     pub(crate) fn gzip(&self) -> Option<Bytes> {
-        let compress = || {
-            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-            encoder.write_all(&self.json).and_then(|()| encoder.finish()).ok().map(Bytes::from)
-        };
-        self.gzip.get_or_init(compress).clone()
+        self.gzip.get_or_init(|| gzip(&self.json, Compression::fast()).map(Bytes::from)).clone()
     }
 }
 
