@@ -66,7 +66,7 @@ fn environment(wanted: &str) -> PathBuf {
 }
 
 /// Output of a command, which has to succeed. `missing` is the software that it needs.
-pub(crate) fn finished(command: &mut Command, missing: &str) -> String {
+pub fn finished(command: &mut Command, missing: &str) -> String {
     let output = command.stdin(Stdio::null()).output();
     let output = output.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}. Install {missing}."));
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();

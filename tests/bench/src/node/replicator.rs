@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::load::Load;
 use causeway_tests::ports::Ports;
 use causeway_tests::process::Process;
+use causeway_tests::python::finished;
 use serde_json::json;
 
 use crate::arena::{Arena, BODY, COPY_TIMEOUT, Cost, QUEUES, arrivals};
@@ -87,20 +88,18 @@ fn build() -> PathBuf {
     let source = folder.join("source");
     once(&folder, || {
         let repository = std::env::var("CAUSEWAY_CONNECT_REPOSITORY").unwrap_or_else(|_| REPOSITORY.to_owned());
-        run(Command::new("git").args(["clone", "-q", "--no-checkout", &repository]).arg(&source));
-        run(Command::new("git").args(["checkout", "-q", COMMIT]).current_dir(&source));
+        finished(Command::new("git").args(["clone", "-q", "--no-checkout", &repository]).arg(&source), "git");
+        finished(Command::new("git").args(["checkout", "-q", COMMIT]).current_dir(&source), "git");
         let package = |folder: &Path, more: &[&str]| {
             let skipped = ["-Dmaven.test.skip", "-Drat.skip", "-Dcheckstyle.skip"];
-            run(Command::new("mvn").args(["-q", "-B", "package"]).args(skipped).args(more).current_dir(folder));
+            finished(
+                Command::new("mvn").args(["-q", "-B", "package"]).args(skipped).args(more).current_dir(folder),
+                "Maven",
+            );
         };
         let with_libraries = ["dependency:copy-dependencies", "-DincludeScope=runtime"];
         package(&source, &[&["-pl", "rocketmq-connect-runtime", "-am"], &with_libraries[..]].concat());
         package(&source.join("connectors/rocketmq-replicator"), &[]);
     });
     source
-}
-
-fn run(command: &mut Command) {
-    let status = command.stdin(Stdio::null()).status().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(status.success(), "{command:?} failed");
 }
