@@ -163,6 +163,12 @@ fn reason(error: &BrokerStartupError) -> String {
         text.push_str(&format!(": {error}"));
         cause = error.source();
     }
+    if failed.phase() == rocketmq_broker::BrokerStartupPhase::Readiness {
+        // The broker allows no higher limit, and its error does not tell what is not ready.
+        text.push_str(
+            "; it does not start on a disk that is over 90 % full: free space, or set TMPDIR to another disk",
+        );
+    }
     text
 }
 
