@@ -35,6 +35,8 @@ public final class FollowGrpc {
                 .setMessageListener(message -> {
                     journal.println("C " + message.getProperties().getOrDefault("sequence", "-1") + " "
                         + ((MessageViewImpl) message).getOffset() + " " + member + " " + System.currentTimeMillis());
+                    // Each move then cuts off an acknowledgement.
+                    java.util.concurrent.locks.LockSupport.parkNanos(200_000_000);
                     return ConsumeResult.SUCCESS;
                 }).build();
         }

@@ -7,7 +7,7 @@
 //!   [`pops`] (popped but unacknowledged messages), [`offset_translator`], [`offset_sync`] with `offset_policy`,
 //!   [`written_offsets`] (committed record), `turns` (order of the groups), `shared_queues`, `group_creation` and
 //!   [`offsets`] (writes offsets to the target), `failure_log`, [`group_names`] (namespaces), [`drills`] (rehearse a
-//!   failover).
+//!   failover), `idle_groups` (consumers that have left and are still connected).
 //! - Both: `rounds` (repeats the work of each link, independently of the others).
 //! - Failover: [`switchover_driver`] with `opening`, [`delayed`] (delayed messages), [`fence`] (blocks producers
 //!   through access control), [`standby`] (readiness), [`drift`] (settings that the standby lacks), [`stage_timer`]
@@ -22,6 +22,7 @@ pub mod fence;
 mod group_creation;
 pub mod group_names;
 pub mod groups;
+mod idle_groups;
 pub(crate) mod offset_policy;
 pub mod offset_sync;
 pub mod offset_translator;

@@ -57,6 +57,8 @@ struct GroupFacts {
     looks: Vec<GroupLook>,
     /// Number of queues that could not be compared, and where the link wrote an offset.
     recorded: usize,
+    /// Messages that it has consumed at the primary, although its offsets are still synced from the standby.
+    ahead: u64,
 }
 
 /// All groups whose offsets are synced by a link. If brokers or an instance do not answer, the committed record of the
@@ -90,7 +92,11 @@ pub(crate) async fn groups(context: &AdminContext, view: &State, link: &Link) ->
             known.recorded = known.recorded.saturating_add(queues);
         }
         for (place, look) in comparison.groups.into_iter().filter(|(place, _)| is_synced(place)) {
-            groups.entry(place.group).or_default().looks.push(look);
+            let known = groups.entry(place.group).or_default();
+            if link.is_closed(way.0) {
+                known.ahead = known.ahead.saturating_add(ahead(&look));
+            }
+            known.looks.push(look);
         }
     }
     if let Some(error) = failure.filter(|_| groups.is_empty()) {
@@ -101,6 +107,14 @@ pub(crate) async fn groups(context: &AdminContext, view: &State, link: &Link) ->
     let remarks = context.links.group_remarks(link.id);
     let items = groups.into_iter().map(|(name, known)| shown(link, name, known, (&remarks, &missing))).collect();
     Ok(GroupList { items, next: None, missing })
+}
+
+/// Number of messages that a group has passed at the target and not at the source.
+fn ahead(look: &GroupLook) -> u64 {
+    let ahead = look.standings.iter().filter_map(|standing| {
+        u64::try_from(standing.found?.saturating_sub(standing.reached.max(standing.wanted))).ok()
+    });
+    ahead.fold(0, u64::saturating_add)
 }
 
 /// Number of queues that a comparison lacks, and where the link wrote an offset, by group and topic.
@@ -164,7 +178,7 @@ async fn looks(
 fn shown(
     link: &Link,
     name: String,
-    GroupFacts { looks, recorded }: GroupFacts,
+    GroupFacts { looks, recorded, ahead }: GroupFacts,
     (remarks, missing): (&GroupRemarks, &[String]),
 ) -> GroupView {
     let homes = || link.homes.iter().filter(|(place, _)| place.group == name).map(|(_, home)| home);
@@ -185,7 +199,7 @@ fn shown(
     GroupView {
         home,
         queues: standings().count().saturating_add(recorded),
-        repeated_messages: if recorded > 0 { None } else { repeated.sum() },
+        repeated_messages: if recorded > 0 { None } else { repeated.chain([Some(ahead)]).sum() },
         why: remark.or_else(failure).or_else(unknown),
         held_back: remarks.held_back.get(&name).cloned(),
         name,
@@ -280,11 +294,14 @@ mod tests {
         };
         let look = |found: &[Option<i64>]| {
             let standings = found.iter().copied().map(standing).collect();
-            GroupFacts { looks: vec![GroupLook { standings, ..GroupLook::default() }], recorded: 0 }
+            GroupFacts { looks: vec![GroupLook { standings, ..GroupLook::default() }], ..GroupFacts::default() }
         };
         let none = GroupRemarks::default();
         let repeated = |found| shown(&link, "g".to_owned(), look(found), (&none, &[])).repeated_messages;
         assert_eq!([repeated(&[Some(7), Some(10), Some(12)]), repeated(&[Some(7), None])], [Some(3), None]);
+        let moved = look(&[Some(7), Some(14), Some(12)]);
+        let moved = GroupFacts { ahead: ahead(&moved.looks[0]), ..moved };
+        assert_eq!(shown(&link, "g".to_owned(), moved, (&none, &[])).repeated_messages, Some(3 + 6));
         for (topic, home) in [("orders", "hohhot"), ("payments", "qingdao")] {
             link.homes.insert(GroupTopic { group: "g".to_owned(), topic: topic.to_owned() }, name(home));
         }

@@ -5,15 +5,17 @@
 //! over copies of consumed messages, so it stops at messages that somebody else wrote to the topic. The next comparison
 //! shows whether the target stored it.
 //!
-//! The last write to a broker wins, so nothing is written while consumers of the group are connected to the target.
-//! Each group has a home per topic: the instance where its consumers advance it. Once they do so at the target, the
-//! link stops writing there; a two-way link syncs to the source instead. Homes are committed, because a node that takes
-//! over could not work them out.
+//! The last write to a broker wins, so nothing is written while consumers of the group are connected to the target,
+//! unless they have left it and only keep their connection (`idle_groups`). Each group has a home per topic: the
+//! instance where its consumers advance it. Once they do so at the target, the link stops writing there; a two-way link
+//! syncs to the source instead. Homes are committed, because a node that takes over could not work them out.
 //!
 //! The owner of the partition that is copied into a queue does this for the queue, while its lease is valid.
 //!
 //! If there are more groups than one comparison can serve, those in use come first, and the others get their turn in
 //! the next comparisons.
+
+mod plan;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -29,20 +31,19 @@ use causeway_core::outcome::Outcome;
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
-use causeway_core::topic::Endpoint;
 use causeway_replication::lease::Lease;
-use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
-use causeway_replication::rocketmq::TargetQueue;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
+use self::plan::Plan;
 use crate::connections::ClientPool;
 use crate::links::board::{GroupRemarks, LinkBoard};
 use crate::links::failure_log::FailureLog;
 use crate::links::group_creation::{GroupCreation, KnownGroups};
 use crate::links::groups::{Ends, Scope, TargetOffsets, TopicQueue, look};
+use crate::links::idle_groups::{End, IdleGroups};
 use crate::links::offset_policy::{Judgement, Noted, Notes, first_homes, judge, noted_now};
 use crate::links::offset_translator::OffsetTranslator;
 use crate::links::offsets::{Proof, write_offsets};
@@ -78,6 +79,7 @@ struct SyncState {
     noted: Notes,
     known: KnownGroups,
     turns: Turns,
+    idle: IdleGroups,
     shared: SharedQueues,
     corrector: Corrector,
     /// Reason why the queues of some brokers are left out.
@@ -109,17 +111,6 @@ impl SyncState {
         }
         self.absent = why;
     }
-}
-
-/// Result for a group in a topic.
-#[derive(Debug, Default)]
-struct Plan {
-    /// Offsets to write.
-    due: Vec<(TargetOffsets, i64)>,
-    /// True if its consumers advance it at the target now.
-    is_moved: bool,
-    /// Reason why some or all offsets are not synced.
-    why: Option<String>,
 }
 
 /// Dependencies of [`keep`].
@@ -240,6 +231,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             };
             memory.note_failure(&place.group, why);
         }
+        let queues = |due: &Due<'_>| {
+            let looks = due.iter().filter_map(|(place, ..)| looks.get(*place));
+            looks.flat_map(|look| &look.standings).collect()
+        };
+        memory.idle.note(
+            End::left(link, self.way),
+            due.iter().map(|(group, due)| (*group, queues(due))),
+            &memory.noted,
+        );
         memory.noted = noted_now(looks, &memory.noted, comparison.missing.is_empty());
         memory.turns.note(&now, looks);
         memory.shared.note(self.view, &comparison);
@@ -300,14 +300,22 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             (group, due, obstacle)
         });
         let free: Vec<_> = free.buffer_unordered(CONCURRENCY).collect().await;
-        let (free, consumed): (Vec<_>, Vec<_>) = free.into_iter().partition(|(.., obstacle)| obstacle.is_none());
+        free.iter().filter(|(.., obstacle)| obstacle.is_none()).for_each(|(group, ..)| memory.idle.forget(group));
+        let (free, consumed): (Vec<_>, Vec<_>) =
+            free.into_iter().partition(|(group, _, why)| why.is_none() || memory.idle.is_idle(group, End::Target));
         let mut changes = Changes::new(self.view);
         for (group, due, _) in &free {
             due.iter().for_each(|(standing, offset)| changes.write(group, standing, *offset));
         }
         commit(&self.keeping.proposer, changes).await?;
-        let writes = futures::stream::iter(free).map(|(group, due, _)| async move {
-            let (written, why) = self.write(ends, group, due).await;
+        let writes = futures::stream::iter(free).map(|(group, due, obstacle)| async move {
+            let (written, mut why) = self.write(ends, group, due).await;
+            // Consumers that connected in the meantime started at the previous offset or at this one: some messages may
+            // be redelivered.
+            if obstacle.is_none() && !written.is_empty() && matches!(ends.is_consumed_at_target(group).await, Ok(true))
+            {
+                why = Some(format!("its consumers connected to {} while its progress was written", self.way.1));
+            }
             (group, written, why)
         });
         let writes: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
@@ -338,64 +346,6 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         }
     }
 
-    /// Computes the offsets to write for a group in a topic.
-    async fn plan(&self, ends: &Ends, memory: &SyncState, group: &str, judgement: Judgement) -> Plan {
-        let (source, target) = self.way;
-        let leave = |why: String| Plan { why: Some(why), ..Plan::default() };
-        if judgement.is_ahead && self.link.is_closed(target) {
-            // Nobody produces at this instance, so its consumers are rehearsing. Their offsets do not count for the
-            // other one.
-            return leave(format!(
-                "it is further at {target} than its consumers are at {source}: if that was a rehearsal, `causeway link \
-                 follow-group {} {group}` puts it back",
-                self.link.spec.name
-            ));
-        }
-        if judgement.is_moved && self.link.copies_both_ways() {
-            match ends.is_consumed_at_source(group).await {
-                Ok(false) => {}
-                Ok(true) => return leave(format!("its consumers are connected to {source} and to {target}")),
-                Err(error) => return leave(format!("who consumes with it at {source} is not known: {error}")),
-            }
-        }
-        if judgement.is_moved {
-            let why = format!("its consumers moved it at {target}: that counts from now on");
-            return Plan { is_moved: true, ..leave(why) };
-        }
-        let not_taken = judgement.not_taken.map(|place| {
-            let TopicQueue { topic, queue } = place;
-            format!("{target} accepted an offset of {topic} {queue} and does not have it: it is written again")
-        });
-        let mut plan = Plan { why: not_taken, ..Plan::default() };
-        let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
-            let step = self.step(ends, memory, group, &standing, known).await;
-            (standing, step)
-        });
-        let mut steps = steps.buffer_unordered(CONCURRENCY);
-        while let Some((standing, step)) = steps.next().await {
-            let TopicQueue { topic, queue } = &standing.place;
-            let (offset, why) = match step {
-                Ok(Advance::To(offset)) => (Some(offset), None),
-                // A message produced at the target whose copy is not consumed yet.
-                Ok(Advance::Others(offset)) if self.link.copies_both_ways() => (Some(offset), None),
-                Ok(Advance::Others(offset)) => {
-                    let why = format!(
-                        "somebody else's message stands at offset {offset} of {topic} {queue} at {target}, and the \
-                         group has not consumed it"
-                    );
-                    (Some(offset), Some(why))
-                }
-                Err(failure) => (None, Some(failure.why)),
-            };
-            // The smallest text, so that it does not depend on the order of replies.
-            plan.why = plan.why.into_iter().chain(why).min();
-            if let Some(offset) = offset.filter(|offset| standing.found != Some(*offset)) {
-                plan.due.push((standing, offset));
-            }
-        }
-        plan
-    }
-
     /// Reason why the offsets of a group must not be written now.
     async fn obstacle(&self, ends: &Ends, group: &str) -> Option<String> {
         let target = self.way.1;
@@ -417,14 +367,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let may = || self.keeping.lease.is_valid_now();
         let due = due.into_iter().filter(|(standing, _)| self.is_kept_still(&now, standing));
         let due = due.map(|(standing, offset)| (standing.place, offset)).collect();
-        let (written, mut why) =
-            write_offsets(&ends.target, &ends.target_names.full(group), due, Proof::NextLook, may).await;
-        // Consumers that connected in the meantime started at the previous offset or at this one: some messages may be
-        // redelivered.
-        if !written.is_empty() && matches!(ends.is_consumed_at_target(group).await, Ok(true)) {
-            why = Some(format!("its consumers connected to {} while its progress was written", self.way.1));
-        }
-        (written, why)
+        write_offsets(&ends.target, &ends.target_names.full(group), due, Proof::NextLook, may).await
     }
 
     /// True if the copies of all partitions are still the ones that the comparison started with.
@@ -434,51 +377,6 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             Some((partition.epoch, partition.target_incarnation, partition.rewinds, partition.fault.is_some()))
         };
         standing.consumed.iter().all(|(id, _)| place(now, id) == place(self.view, id))
-    }
-
-    /// Computes the offset that the group can move to now, from the one last known at the target. Moving back needs no
-    /// check. The first offset in a queue needs none either, unless the topic is copied back: the group may still have
-    /// to consume messages that were produced at the target. It skips those whose copies it has consumed.
-    async fn step(
-        &self,
-        ends: &Ends,
-        memory: &SyncState,
-        group: &str,
-        standing: &TargetOffsets,
-        known: Option<i64>,
-    ) -> Result<Advance, RequestError> {
-        let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
-        let known = match known {
-            Some(known) if known < *wanted && passed.start <= known => Some(known.max(*clear.min(&passed.end))),
-            None if !passed.is_empty() => Some(*clear.min(&passed.end)),
-            known => known,
-        };
-        let known = match known {
-            Some(known) => known,
-            None if !self.is_copied_back(place) => *clear,
-            None => {
-                let topic = &place.topic;
-                let why =
-                    format!("{topic} is copied back from there: give the group its first place with follow-group");
-                return Err(RequestError { code: ErrorCode::GroupNotSynced, why });
-            }
-        };
-        if known >= *wanted {
-            return Ok(Advance::To(*wanted));
-        }
-        let Some(mut consumed) = memory.translator.all(consumed) else { return Ok(Advance::To(known)) };
-        let retired = memory.shared.retired(self.view, group, standing);
-        consumed.extend(retired.iter().map(|(partition, offset)| (partition, *offset)));
-        let known = memory.shared.skip(place, &consumed, known).min(*wanted);
-        let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
-        let row = only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row());
-        let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
-        OffsetMap::advance(&consumed, &queue, Reach { from: known, to: *wanted, clear: *clear, row, passed }).await
-    }
-
-    fn is_copied_back(&self, place: &TopicQueue) -> bool {
-        let is_source = |end: &Endpoint| end.instance == *self.way.1 && end.topic == place.topic;
-        self.view.streams.values().any(|stream| is_source(&stream.spec.source))
     }
 }
 

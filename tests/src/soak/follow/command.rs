@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
@@ -13,7 +13,7 @@ use super::application::{Application, Kind};
 use super::balancer::Balancer;
 use super::journal::Journal;
 use super::regions::{self, Move, Moved, Regions, TIMEOUT, name_server, wait_followed};
-use crate::members::Members;
+use crate::members::{Members, succeeded};
 use crate::ports::Ports;
 use crate::scenario::markdown::{Table, grouped};
 use crate::soak::links::fixture::{Progress, now};
@@ -33,6 +33,9 @@ pub(in crate::soak) struct Options {
     /// The --route-seconds of each switchover before the failover
     #[arg(long, value_delimiter = ',', default_value = "60,0")]
     route_seconds: Vec<u32>,
+    /// Least time between two moves; the guide asks for 150 with gRPC clients
+    #[arg(long, default_value_t = 150, value_name = "N")]
+    stay_seconds: u64,
 }
 
 /// Prints the report. Exit code 1 when a promise is broken.
@@ -49,29 +52,32 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     let mut applications: Vec<_> =
         kinds.iter().map(|kind| Application::start(*kind, &address(*kind), &folder)).collect();
     applications.iter_mut().for_each(|application| regions.wait_ready(application));
-    let mut moves = Vec::new();
+    let (mut moves, mut stay_until) = (Vec::new(), Instant::now());
     for how in options.route_seconds.iter().map(|seconds| Move::Switchover(*seconds)).chain([Move::Failover]) {
         progress("waiting until the link syncs the offsets of all groups to the standby");
         let is_there = |group: &&Value| {
-            kinds.iter().any(|kind| group["name"] == kind.name())
-                && (group["home"] == regions::name(regions.primary) || group["name"] == "python")
+            let is_synced = group["home"] == regions::name(regions.primary) && group["why"].is_null();
+            is_synced && kinds.iter().any(|kind| group["name"] == kind.name())
         };
         members.node(2).wait_for("/v1/links/dr/groups", "all groups to be at the primary", TIMEOUT, |groups| {
             groups["items"].as_array().is_some_and(|groups| groups.iter().filter(is_there).count() == kinds.len())
         });
-        sleep(STEADY);
+        progress("all groups are synced");
+        sleep(stay_until.saturating_duration_since(Instant::now()).max(STEADY));
         let groups = members.node(2).get("/v1/links/dr/groups");
-        progress(&format!("{how:?}"));
+        let listed = succeeded(&members.node(2).command(&["link", "groups", "dr"]));
+        progress(&format!("{how:?}, with these groups:\n{listed}"));
         if how == Move::Failover {
             members.kill9(0);
             members.wait_leader();
         }
         let moved = regions.make(members.node(2), how);
+        stay_until = Instant::now() + Duration::from_secs(options.stay_seconds);
         applications.iter_mut().for_each(|application| wait_followed(application, &moved));
         sleep(STEADY);
         let journals: Vec<_> =
             applications.iter().map(|application| (application.kind, application.journal())).collect();
-        moves.push(judge(&moved, &journals, &groups, moves.is_empty()));
+        moves.push(judge(&moved, &journals, &groups));
         println!("{}", moves.last().unwrap().0);
     }
     progress("starting the lost brokers");
@@ -98,7 +104,7 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
 }
 
 /// The report of a move, and its broken promises. `groups` is the link's list of groups before it.
-fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value, is_first: bool) -> (String, Vec<String>) {
+fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value) -> (String, Vec<String>) {
     let seconds = |milliseconds: i64| format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100);
     let mut text = match moved.how {
         Move::Switchover(seconds) => format!("### Switchover with `--route-seconds {seconds}`"),
@@ -136,9 +142,7 @@ fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value, is_first: 
         // instance until it moves.
         let is_exact = matches!(moved.how, Move::Switchover(60..)) && !matches!(kind, Kind::Grpc | Kind::Python);
         let allowed = usize::try_from(announced).unwrap() + if *kind == Kind::Grpc { LEFT_BEHIND } else { 0 };
-        // Its consumers stay connected to the instance that they left, so no offsets are synced to there.
-        let is_stale = *kind == Kind::Python && !is_first;
-        if !is_stale && (cost.unexpected.len() > allowed || is_exact && cost.across > 0) {
+        if cost.unexpected.len() > allowed || is_exact && cost.across > 0 {
             broken.push(format!("{title} got more again than predicted in {moved:?}: {cost:?}"));
         }
     }
