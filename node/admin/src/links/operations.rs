@@ -22,7 +22,7 @@ use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::links::client_and_masters;
 use causeway_runtime::links::fence::Fence;
-use causeway_runtime::links::switchover_driver::{brokers_at, topics_at, unready};
+use causeway_runtime::links::switchover_driver::{brokers_at, lacking_stream_back, topics_at, unready};
 use causeway_runtime::status::survey::StreamSurvey;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
@@ -107,6 +107,7 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
             let waits = format!("the switchover would wait for {} of {instance}: no answer", joined(&silent));
             effects.extend((!silent.is_empty()).then_some(waits));
         }
+        effects.extend(lacking_stream_back(&view, link, from));
         effects.extend(delays(&streams, from));
         return Ok(json(&ChangePlan { dry_run, effects }));
     }

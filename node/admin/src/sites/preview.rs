@@ -10,6 +10,7 @@ use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveAction, MoveState, Obstacle};
 use causeway_core::state::State;
+use causeway_runtime::links::switchover_driver::lacking_stream_back;
 use futures::StreamExt as _;
 use futures::future::join_all;
 
@@ -86,7 +87,9 @@ impl Findings {
                 Ok(MoveAction::Begin) if !answering.contains_key(from) => Err(Obstacle::NoAnswer(from.clone())),
                 Ok(MoveAction::Begin) => {
                     let waits = |at| Some(format!("the switchover would wait for {} of {at}: no answer", silent(at)?));
-                    why = waits(from).or_else(|| waits(to)).or_else(|| delays(&streams, from).into_iter().next());
+                    let silent = waits(from).or_else(|| waits(to));
+                    why = silent.or_else(|| lacking_stream_back(view, link, from));
+                    why = why.or_else(|| delays(&streams, from).into_iter().next());
                     Ok(MoveState::Moved)
                 }
                 Err(obstacle) => Err(obstacle),

@@ -373,11 +373,8 @@ pub fn brokers_at<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet
 /// something keeps them from copying everything. A paused stream in the other direction is an error too: the new
 /// standby would miss all messages produced from then on.
 fn parts<'a>(view: &'a State, link: &'a Link, from: &'a Name) -> Result<Parts<'a>, String> {
-    if let Some(why) = unready(view, link, from) {
+    if let Some(why) = unready(view, link, from).or_else(|| lacking_stream_back(view, link, from)) {
         return Err(why);
-    }
-    if let Some(found) = view.topics_without_reverse_stream(link).iter().find(|found| found.source.instance == *from) {
-        return Err(format!("topic {} of {from} has no stream back yet", found.source.topic));
     }
     let mut parts = Vec::new();
     for stream in view.selected_streams_from(link, from) {
@@ -395,6 +392,13 @@ fn parts<'a>(view: &'a State, link: &'a Link, from: &'a Name) -> Result<Parts<'a
 #[must_use]
 pub fn unready(view: &State, link: &Link, from: &Name) -> Option<String> {
     view.switchover_obstacle(link, from).map(|obstacle| obstacle.to_string())
+}
+
+/// Names a topic that is not copied from an instance yet. Its stream follows within seconds, unless it is refused.
+#[must_use]
+pub fn lacking_stream_back(view: &State, link: &Link, from: &Name) -> Option<String> {
+    let lacking = view.topics_without_reverse_stream(link).into_iter().find(|found| found.source.instance == *from)?;
+    Some(format!("topic {} of {from} has no stream back yet", lacking.source.topic))
 }
 
 #[cfg(test)]
