@@ -142,7 +142,8 @@ impl State {
     }
 
     pub(super) fn note_replayed(&mut self, id: StreamId, letters: &QueueId, next: i64) -> Result<Outcome, Refusal> {
-        let stream = self.streams.values_mut().find(|stream| stream.id == id);
+        let name = self.stream_by_id(id).map(|stream| stream.spec.name.clone());
+        let stream = name.and_then(|name| self.streams.get_mut(&name));
         let stream = stream.ok_or_else(|| Refusal::NoSuchPartition(id.to_string()))?;
         stream.replayed.insert(letters.clone(), next);
         Ok(Outcome::Done)
