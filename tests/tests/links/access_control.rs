@@ -109,7 +109,16 @@ fn users_are_copied_only_on_request_and_passwords_appear_nowhere() {
     let consumed = java::consume(&as_user(&fixture.target, &shop), "qd-orders", "billing", "number", Some(10));
     assert!(consumed.len() >= 10, "with the new password");
 
+    // On request, the link copies users by itself.
+    let late = user("late", "late-s3cret");
+    source.create_user(&late);
+    source.allow(&late, &RIGHTS);
+    fixture.run(&["link", "update", "dr", "--sync-settings", "users"]);
+    wait(&fixture.node, "/v1/audit", "the rights of the new user", |audit| audit.to_string().contains("policy late"));
+    assert_eq!(target.users()["late"], ("enable".to_owned(), rights.to_vec()));
+
     let audit = fixture.node.get("/v1/audit").to_string();
+    assert!(audit.contains("settings-sync"), "{audit}");
     assert!(audit.contains("link.align") && audit.contains("user shop password"), "{audit}");
     let log = std::fs::read_to_string(fixture.node.log()).unwrap();
     for text in [printed(&aligned), printed(&shown), printed(&again), audit, log] {
