@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 
-use self::course::Load;
+use self::course::{End, Load};
 use super::links::fixture::Progress;
 use crate::brokers::{Broker, ClusterSettings, Shape, Version};
 use crate::measure::page::{command, put};
@@ -39,6 +39,8 @@ enum Scenario {
     Dledger,
     /// DLedger with 5.5.0, whose brokers are stopped in place of being killed
     DledgerStopped,
+    /// DLedger with 5.5.0, whose killed masters return with an empty store
+    DledgerEmptied,
     /// DLedger with 4.9.7
     DledgerOld,
     /// Tiered storage in files
@@ -53,10 +55,19 @@ impl Scenario {
             Self::ControllerAllAck => new(Version::V5_3_3, Shape::Controller).property("allAckInSyncStateSet", "true"),
             // A master of 5.5.0 does not come back once its slave was read (apache/rocketmq#10284).
             Self::ActingMaster => new(Version::V5_3_3, Shape::ActingMaster),
-            Self::Dledger | Self::DledgerStopped => new(Version::V5_5_0, Shape::DLedger),
+            Self::Dledger | Self::DledgerStopped | Self::DledgerEmptied => new(Version::V5_5_0, Shape::DLedger),
             Self::DledgerOld => new(Version::V4_9_7, Shape::DLedger),
             Self::Tiered => new(Version::V5_5_0, Shape::Tiered),
         }
+    }
+}
+
+/// The guide's remedy for a damaged index: the replica keeps only its settings, and fetches all messages again.
+fn kill_and_empty(broker: &mut Broker) {
+    broker.kill9();
+    let entries = std::fs::read_dir(broker.store()).unwrap().map(|entry| entry.unwrap().path());
+    for path in entries.filter(|path| !path.ends_with("config")) {
+        if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) }.unwrap();
     }
 }
 
@@ -69,8 +80,13 @@ pub(super) fn run(options: &Options, report: Option<&Path>, progress: Progress<'
         let name = value.get_name();
         // Only a master that does not wait can acknowledge messages while its slave is frozen.
         let lags = *scenario == Scenario::Controller;
-        let end = if *scenario == Scenario::DledgerStopped { Broker::stop } else { Broker::kill9 };
-        let part = course::run(name, &scenario.settings(), Load { rate: options.rate, lags, end }, progress);
+        let (end_master, end_all): (End, End) = match scenario {
+            Scenario::DledgerStopped => (Broker::stop, Broker::stop),
+            Scenario::DledgerEmptied => (kill_and_empty, Broker::stop),
+            _ => (Broker::kill9, Broker::kill9),
+        };
+        let part =
+            course::run(name, &scenario.settings(), Load { rate: options.rate, lags, end_master, end_all }, progress);
         part.broken().for_each(|broken| progress(&format!("BROKEN: {broken}")));
         is_broken |= part.broken().next().is_some();
         let text = format!("## {name}\n\n{}, `{}`.\n\n{}", today(), command(&["--report"]), part.results());

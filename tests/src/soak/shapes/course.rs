@@ -37,12 +37,16 @@ pub(super) struct Load {
     pub(super) rate: u32,
     /// True if slaves also take over without the last messages.
     pub(super) lags: bool,
-    /// Ends a broker.
-    pub(super) end: fn(&mut Broker),
+    pub(super) end_master: End,
+    /// For the loss of a whole cluster.
+    pub(super) end_all: End,
 }
 
+/// Ends a broker.
+pub(super) type End = fn(&mut Broker);
+
 struct Course<'a> {
-    end: fn(&mut Broker),
+    end: End,
     fixture: LinkFixture,
     shape: Shape,
     part: Part,
@@ -93,7 +97,11 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, load: Load, progress:
     progress("killing all brokers of the target, then failover");
     let (target, lost) = (&mut course.fixture.target, now());
     scope(|threads| {
-        target.brokers.iter_mut().chain(&mut target.slaves).for_each(|broker| _ = threads.spawn(|| (load.end)(broker)));
+        target
+            .brokers
+            .iter_mut()
+            .chain(&mut target.slaves)
+            .for_each(|broker| _ = threads.spawn(|| (load.end_all)(broker)));
     });
     course.kills.push(lost);
     stays[1].process.kill9();
@@ -120,7 +128,12 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, load: Load, progress:
 }
 
 impl<'a> Course<'a> {
-    fn start(title: &str, settings: &ClusterSettings, Load { rate, end, .. }: Load, progress: Progress<'a>) -> Self {
+    fn start(
+        title: &str,
+        settings: &ClusterSettings,
+        Load { rate, end_master: end, .. }: Load,
+        progress: Progress<'a>,
+    ) -> Self {
         progress(&format!("starting two clusters: {title}"));
         let steady = Duration::from_secs(6);
         let size = Size {
