@@ -4,6 +4,7 @@
 //!   LOCK                       held by the running process
 //!   IDENTITY                   node and cluster; written last at first use, never removed
 //!   STARTS                     number of starts of the node
+//!   SETTLED                    exists only after a graceful stop: partitions without requests in flight
 //!   SET-ASIDE                  exists only while the contents are replaced
 //!   lost-<n>/                  contents that were replaced
 //!   database/                  sled: trees meta, raft_log, raft_meta, routing

@@ -2,7 +2,7 @@
 //!
 //! Suggested reading order: [`db`] (data directory), [`codec`] (encoding of values), [`barrier`] (durability),
 //! [`raft_store`] with its trees [`raft_log`] and [`raft_meta`], [`snapshot_file`], [`routing`], [`archive`] (replacing
-//! the contents of a directory), [`starts`], [`removed`], [`inspect`].
+//! the contents of a directory), [`starts`], [`settled`], [`removed`], [`inspect`].
 //!
 //! This is the only crate that depends on sled. It does not know the rules of Raft: it returns exactly what was stored,
 //! or an error, and never repairs anything silently.
@@ -22,6 +22,7 @@ pub mod raft_meta;
 pub mod raft_store;
 pub mod removed;
 pub mod routing;
+pub mod settled;
 pub mod snapshot_file;
 pub mod starts;
 mod table;

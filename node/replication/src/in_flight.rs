@@ -51,6 +51,14 @@ impl InFlight {
         Self { earlier: AtomicBool::new(earlier), unanswered, uncovered, has_run }
     }
 
+    /// State after another process has ended with every send answered. Its last progress may not be committed.
+    #[must_use]
+    pub fn answered() -> Self {
+        let answered = Self::after(Predecessor::Nobody);
+        answered.uncovered();
+        answered
+    }
+
     #[must_use]
     pub fn now(&self) -> OnItsWay {
         if self.earlier.load(Ordering::Acquire) {

@@ -12,6 +12,7 @@ use causeway_admin::state::NodeIdentity;
 use causeway_admin::{self, AdminContext, AdminServer};
 use causeway_bus::Buses;
 use causeway_cluster::Group;
+use causeway_cluster::settled::{self, Settled};
 use causeway_cluster::transport::{Security, Tls};
 use causeway_core::node::ProcessId;
 use causeway_otlp::Exporter;
@@ -30,7 +31,7 @@ use causeway_runtime::status::node::NodeBoard;
 use causeway_runtime::supervisor::checkpoint_keeper::{self, Keeping};
 use causeway_runtime::supervisor::controller::control;
 use causeway_runtime::supervisor::launch::{Shared, launch};
-use causeway_runtime::supervisor::partition_supervisor::{Deps, Drain, PartitionSupervisor};
+use causeway_runtime::supervisor::partition_supervisor::{Deps, Drain, ListSettled, PartitionSupervisor};
 use causeway_runtime::supervisor::progress_board::ProgressBoard;
 use causeway_runtime::tasks::{Ended, Tasks, table};
 use causeway_runtime::telemetry::RateHistory;
@@ -276,7 +277,13 @@ impl Assembly {
         tasks.stop();
         leaving::leave(&cluster, process, config.schedule.shutdown_grace).await;
         hand_over(&cluster).await;
-        tokio::join!(supervision.stop(config.schedule.shutdown_grace), readers.stop());
+        let (ended, ()) = tokio::join!(supervision.stop(config.schedule.shutdown_grace), readers.stop());
+        if !ended.is_empty()
+            && cluster.view().cluster_version >= settled::SINCE
+            && let Err(error) = settled::write(&config.node.data_directory, &ended)
+        {
+            tracing::warn!(%error, "the next start will wait for requests in flight");
+        }
         lease_renewer.end().await;
         instances.close().await;
         if let Some(exporter) = exporter {
@@ -328,15 +335,19 @@ impl Supervision {
             arbiters: arbiters.iter().map(Arbiter::handle).collect(),
             launcher: Arc::new(launch),
         };
+        let settled = settled::take(&config.node.data_directory).unwrap_or_else(|error| {
+            tracing::warn!(%error, "partitions wait for requests in flight");
+            Settled::new()
+        });
         let context = Context::new();
         let partitions = context.address();
-        tasks.spawn(table::PARTITION_SUPERVISOR, context.into_future(PartitionSupervisor::new(deps)));
+        tasks.spawn(table::PARTITION_SUPERVISOR, context.into_future(PartitionSupervisor::new(deps).after(settled)));
         tasks.spawn(table::CONTROLLER, control(cluster.clone()));
         Ok(Self { arbiters, partitions, keeper, flush })
     }
 
-    /// Ends all runs, then stores their last progress.
-    async fn stop(self, grace: Duration) {
+    /// Ends all runs, then stores their last progress. Returns the ownerships that have nothing in flight.
+    async fn stop(self, grace: Duration) -> Settled {
         if let Ok(Ok(mut runs)) = timeout(ACTOR_TIMEOUT, self.partitions.send(Drain)).await {
             let in_time = timeout(grace, runs.wait_for(|runs| *runs == 0)).await.is_ok();
             if !in_time {
@@ -351,9 +362,11 @@ impl Supervision {
         if timeout(FLUSH_TIMEOUT, self.keeper).await.is_err() {
             tracing::warn!("the last progress was not written down; the next start finds it by the target's tail");
         }
+        let settled = timeout(ACTOR_TIMEOUT, self.partitions.send(ListSettled)).await;
         for arbiter in self.arbiters {
             end(arbiter).await;
         }
+        settled.ok().and_then(Result::ok).unwrap_or_default()
     }
 }
 

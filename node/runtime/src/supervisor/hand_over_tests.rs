@@ -13,7 +13,7 @@ use causeway_core::node::Predecessor;
 use causeway_core::outcome::Outcome;
 use causeway_core::partition::Partition;
 use causeway_core::run_state::RunState;
-use causeway_replication::lease::LeaseKeeper;
+use causeway_replication::lease::{Lease, LeaseKeeper};
 use causeway_replication::{OnItsWay, PartitionExit};
 use causeway_test_support::replica::{ME, OTHER, Replica, checkpoint};
 use futures::FutureExt;
@@ -25,6 +25,7 @@ use crate::proposer::Proposer;
 use crate::supervisor::checkpoint_keeper::{Keeping, keep};
 use crate::supervisor::fake_cluster::FakeCluster;
 use crate::supervisor::launch::Launch;
+use crate::supervisor::partition_supervisor::{Drain, ListSettled};
 use crate::supervisor::partition_supervisor_tests::{
     Log, Pipeline, Rig, on_virtual_time, slow_to_stop, under_its_lease, until_stopped,
 };
@@ -366,4 +367,35 @@ async fn progress_that_is_being_reported_goes_with_the_partition_and_the_report_
         assert!(rig.progress.is_clean());
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_process_skips_its_wait_only_behind_answered_sends_of_the_ownership_before() {
+    // Pipeline of the process that stops, starts of the node since, and whether the last process waits.
+    let cases: [(Pipeline, usize, bool); 3] = [(copies, 1, false), (unanswered, 1, true), (copies, 2, true)];
+    for (pipeline, starts, waits) in cases {
+        on_virtual_time(async {
+            let first = Rig::start(Replica::with_partitions(1), pipeline);
+            sleep(Duration::from_secs(10)).await;
+            assert!(first.supervisor.send(ListSettled).await.unwrap().is_empty(), "it still runs");
+            first.supervisor.send(Drain).await.unwrap().wait_for(|runs| *runs == 0).await.unwrap();
+            let settled = first.supervisor.send(ListSettled).await.unwrap();
+            let mut replica = Replica::with_partitions(1);
+            (0..starts).for_each(|_| replica.node_started(ME));
+            let expects: Pipeline = if waits {
+                |launch, log| expecting(OnItsWay::Earlier, launch, log)
+            } else {
+                |launch, log| expecting(OnItsWay::Uncovered, launch, log)
+            };
+            let next = Rig::start_after(settled, replica, expects, Lease::unlimited());
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!((next.log.starts(), runs(&next)), (1, 1), "{starts} starts, waits: {waits}");
+        })
+        .await;
+    }
+}
+
+/// Runs only if it starts with this knowledge.
+fn expecting(in_flight: OnItsWay, launch: Launch, log: Arc<Log>) -> LocalBoxFuture<'static, PartitionExit> {
+    if launch.in_flight.now() == in_flight { until_stopped(launch, log) } else { lost(launch, log) }
 }

@@ -14,16 +14,14 @@
 
 mod hand_over;
 mod pacing;
+mod restart;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{
-    Actor, ActorFutureExt, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, MessageResult, StreamHandler,
-    WrapFuture,
-};
+use actix::{Actor, ActorFutureExt, Addr, ArbiterHandle, AsyncContext, Context, Handler, StreamHandler, WrapFuture};
 use causeway_core::command::Command;
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
@@ -42,6 +40,7 @@ use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+pub use self::restart::{Drain, ListSettled};
 use crate::proposer::Proposer;
 use crate::status::StatusBoard;
 use crate::supervisor::back_off::BackOff;
@@ -58,7 +57,7 @@ use crate::supervisor::view_changes::{ViewChanged, view_changes};
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Maximum number of partitions started at once. The others follow after [`PAUSE`].
-const STARTS_AT_ONCE: usize = 64;
+const STARTS_AT_ONCE: usize = 128;
 
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -176,11 +175,6 @@ pub struct PartitionSupervisor<P> {
     /// Number of runs that have not ended.
     runs: watch::Sender<usize>,
 }
-
-/// Stops every run, and starts and releases nothing any more. Returns the number of runs, which goes down to zero.
-#[derive(Debug, Message)]
-#[rtype(result = "watch::Receiver<usize>")]
-pub struct Drain;
 
 impl<P: Proposer> PartitionSupervisor<P> {
     #[must_use]
@@ -480,18 +474,5 @@ impl<P: Proposer> Handler<RunEnded> for PartitionSupervisor<P> {
 
     fn handle(&mut self, message: RunEnded, context: &mut Self::Context) {
         self.ended(&message.partition, message.exit, context);
-    }
-}
-
-impl<P: Proposer> Handler<Drain> for PartitionSupervisor<P> {
-    type Result = MessageResult<Drain>;
-
-    fn handle(&mut self, _: Drain, _: &mut Self::Context) -> Self::Result {
-        self.draining = true;
-        let view = self.deps.proposer.view();
-        for id in self.slots.keys().cloned().collect::<Vec<_>>() {
-            self.stop(&view, &id);
-        }
-        MessageResult(self.runs.subscribe())
     }
 }

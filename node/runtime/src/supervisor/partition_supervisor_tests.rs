@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::{Actor, Addr};
+use causeway_cluster::settled::Settled;
 use causeway_core::command::{Command, Progress};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::{Fault, Resolution};
@@ -57,7 +58,7 @@ pub(super) struct Rig {
     pub(super) board: Arc<StatusBoard>,
     pub(super) progress: Arc<ProgressBoard>,
     pub(super) log: Arc<Log>,
-    supervisor: Addr<PartitionSupervisor<FakeCluster>>,
+    pub(super) supervisor: Addr<PartitionSupervisor<FakeCluster>>,
     _directory: tempfile::TempDir,
 }
 
@@ -69,6 +70,10 @@ impl Rig {
     }
 
     pub(super) fn start_with(replica: Replica, pipeline: Pipeline, lease: Lease) -> Self {
+        Self::start_after(Settled::new(), replica, pipeline, lease)
+    }
+
+    pub(super) fn start_after(settled: Settled, replica: Replica, pipeline: Pipeline, lease: Lease) -> Self {
         let cluster = FakeCluster::new(replica);
         let directory = tempfile::tempdir().unwrap();
         let settings = ReplicateSettings::default();
@@ -101,7 +106,7 @@ impl Rig {
             arbiters: Vec::new(),
             launcher: Arc::new(move |launch| logged(launch, Arc::clone(&written), pipeline).boxed_local()),
         };
-        let supervisor = PartitionSupervisor::new(deps).start();
+        let supervisor = PartitionSupervisor::new(deps).after(settled).start();
         Self { cluster, board, progress, log, supervisor, _directory: directory }
     }
 

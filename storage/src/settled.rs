@@ -1,0 +1,84 @@
+//! The file `SETTLED`: ownerships of partitions that a process ended with every send answered.
+//!
+//! A node writes it when it stops, and takes it when it starts. Without it, partitions wait for requests in flight, so
+//! losing it costs only time. Layout: a CRC-32 (big endian), then the encoded [`Settled`].
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use causeway_core::codec;
+use causeway_core::ids::Epoch;
+use causeway_core::partition::PartitionId;
+
+use crate::codec::MAXIMUM_VALUE_BYTES;
+use crate::durable_file;
+use crate::error::Error;
+
+const FILE: &str = "SETTLED";
+
+/// Version of the command set from which nodes write the file.
+pub const SINCE: u16 = 6;
+
+/// Epoch of each ownership.
+pub type Settled = BTreeMap<PartitionId, Epoch>;
+
+/// Records ownerships. The process must not send under them any more.
+pub fn write(directory: &Path, settled: &Settled) -> Result<(), Error> {
+    let bytes = codec::encode(settled).map_err(|error| Error::unstorable(FILE, error))?;
+    durable_file::replace(&directory.join(FILE), &[&crc32fast::hash(&bytes).to_be_bytes(), &bytes])
+}
+
+/// Returns what the last process recorded, and removes the file, also if it is damaged.
+pub fn take(directory: &Path) -> Result<Settled, Error> {
+    let path = directory.join(FILE);
+    let Some(read) = durable_file::read(&path, u64::try_from(MAXIMUM_VALUE_BYTES).unwrap_or(u64::MAX)).transpose()
+    else {
+        return Ok(Settled::new());
+    };
+    fs::remove_file(&path).map_err(Error::io("remove", &path))?;
+    durable_file::sync_parent(&path)?;
+    let (bytes, place) = (read?, path.display().to_string());
+    match bytes.split_first_chunk() {
+        Some((sum, rest)) if u32::from_be_bytes(*sum) == crc32fast::hash(rest) => {
+            codec::decode(rest).map_err(|error| Error::corrupt(place, error))
+        }
+        _ => Err(Error::corrupt(place, crate::codec::Error::Checksum)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_core::ids::StreamId;
+
+    use super::*;
+
+    fn settled() -> Settled {
+        [(PartitionId::first_of(StreamId(3)), Epoch(7))].into()
+    }
+
+    #[test]
+    fn only_the_next_start_gets_the_ownerships() {
+        let directory = tempfile::tempdir().unwrap();
+        write(directory.path(), &settled()).unwrap();
+        assert_eq!(take(directory.path()).unwrap(), settled());
+        assert_eq!(take(directory.path()).unwrap(), Settled::new());
+    }
+
+    #[test]
+    fn a_damaged_file_is_reported_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
+        write(directory.path(), &settled()).unwrap();
+        let whole = fs::read(&path).unwrap();
+        for place in 0..whole.len() {
+            let mut flipped = whole.clone();
+            flipped[place] ^= 1;
+            for damaged in [&flipped, &whole[..place]] {
+                fs::write(&path, damaged).unwrap();
+                assert!(matches!(take(directory.path()), Err(Error::Corrupt { .. })), "{damaged:?}");
+                assert!(!path.exists());
+            }
+        }
+    }
+}
