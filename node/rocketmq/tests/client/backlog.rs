@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use causeway_rocketmq::stub::{Fault, Stub};
 use causeway_rocketmq::wire::code::request::PULL_MESSAGE;
-use causeway_rocketmq::{Client, Pull, PullRequest};
+use causeway_rocketmq::{Client, ClientSettings, Pull, PullRequest};
+use tokio::time::timeout;
 
-use crate::{from, pair, pair_with_short_timeout, queue};
+use crate::{from, pair, queue, settings};
 
 fn append(stub: &Stub, messages: usize, bytes: usize) {
     for _ in 0..messages {
@@ -51,14 +52,15 @@ async fn a_page_that_fails_leaves_no_gap_and_loses_no_first_page() {
     let late = Fault::Delay(Duration::from_millis(50));
     let busy = Fault::Answer(2, "busy".to_owned());
     for (fault, end) in [(late, 128), (busy, 32), (Fault::Close, 32), (Fault::Silence, 32)] {
-        let (stub, client) =
-            if matches!(fault, Fault::Silence) { pair_with_short_timeout().await } else { pair().await };
+        let (stub, _) = pair().await;
+        // The first page must not wait this long for one that stays unanswered.
+        let request_timeout = Duration::from_secs(600);
+        let client = Client::new(ClientSettings { request_timeout, ..settings(&stub) }).unwrap();
         append(&stub, 128, 100);
-        // The route is known before a short timeout can matter.
-        while client.route("t").await.is_err() || client.pull(&queue(0), &from(0)).await.is_err() {}
+        client.pull(&queue(0), &from(0)).await.unwrap();
         stub.fault(PULL_MESSAGE, Fault::NotifyFirst);
         stub.fault(PULL_MESSAGE, fault.clone());
-        let (offsets, _) = read(&stub, &client, 0, 1_024).await;
+        let (offsets, _) = timeout(request_timeout / 10, read(&stub, &client, 0, 1_024)).await.unwrap();
         // The stub handles requests concurrently, so any further page may get the fault.
         assert!(offsets.end >= end && (end == 128 || offsets.end < 128), "{fault:?}: {offsets:?}");
     }

@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::{Pull, PullRequest, answer};
 use crate::client::Client;
 use crate::error::Error;
@@ -25,22 +27,35 @@ const MOST_PAGES: usize = 15;
 /// Maximum number of further pages in flight, for all queues of a client.
 pub(crate) const PAGES_IN_FLIGHT: usize = 64;
 
+/// Least time that further pages may take. The first page waits for them, so they do not get the whole request timeout.
+const LEAST_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl Client {
     /// Like [`Self::pull_with_connection`], but may return the messages of several pulls, up to the requested number.
     /// Slaves and proxies get one pull at a time. Only the first pull can cause an error.
     pub async fn pull_backlog(&self, queue: &Queue, request: &PullRequest) -> Result<(Pull, u64), Error> {
+        let began = Instant::now();
         let (mut pulled, connection) = self.pull_with_connection(queue, request).await?;
         let mut pages = further_pages(request, &pulled);
         pages.truncate(self.inner.further_pages.available_permits());
         if !pages.is_empty() {
+            // On a slow line, each page takes as long as the first one.
+            let expected = began.elapsed().saturating_mul(u32::try_from(pages.len()).unwrap_or(u32::MAX));
+            let timeout = expected.saturating_add(LEAST_TIMEOUT).min(self.inner.settings.request_timeout);
             // Boxed, because every read contains this future.
-            Box::pin(self.extend(queue, &mut pulled, connection, &pages)).await;
+            Box::pin(self.extend(queue, &mut pulled, (connection, timeout), &pages)).await;
         }
         Ok((pulled, connection))
     }
 
     /// Appends pages until one is missing. Whatever is wrong with that one, the next read meets it as its first.
-    async fn extend(&self, queue: &Queue, pulled: &mut Pull, connection: u64, pages: &[PullRequest]) -> Option<()> {
+    async fn extend(
+        &self,
+        queue: &Queue,
+        pulled: &mut Pull,
+        (connection, timeout): (u64, Duration),
+        pages: &[PullRequest],
+    ) -> Option<()> {
         let Pull::Found { records, bytes, next_offset, maximum_offset, .. } = pulled else { return None };
         let route = self.inner.directory.peek(&queue.topic)?;
         let master = route.broker(&queue.broker)?.broker.master.as_ref()?;
@@ -53,10 +68,15 @@ impl Client {
             frame
         };
         let requests = pages.iter().map(encode).collect();
-        let frames = session.exchange_all(requests, self.inner.settings.request_timeout).await?;
+        let Some(frames) = session.exchange_all(requests, timeout).await else {
+            tracing::debug!(%master, topic = %queue.topic, ?timeout, "further pages were not answered");
+            return None;
+        };
         records.reserve(records.len().saturating_mul(pages.len()));
         for (page, frame) in pages.iter().zip(&frames) {
-            let (found, _) = answer::interpret(master, page, frame, false).ok()?;
+            let (found, _) = answer::interpret(master, page, frame, false)
+                .inspect_err(|error| tracing::debug!(topic = %queue.topic, %error, "a further page was refused"))
+                .ok()?;
             found.message_at(records.last()?.queue_offset.checked_add(1)?)?;
             let Pull::Found { records: more, bytes: size, next_offset: next, maximum_offset: end, .. } = found else {
                 return None;
