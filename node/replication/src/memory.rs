@@ -69,6 +69,8 @@ struct Inner {
     refuses_reads: bool,
     failing_after: Option<u64>,
     reads: u64,
+    /// Number of messages that the last read asked for.
+    asked: u32,
     history_limit: Option<u64>,
 }
 
@@ -163,6 +165,11 @@ impl MemoryQueue {
         self.inner.lock().unwrap().from_slave = from_slave;
     }
 
+    /// Number of messages that the last read asked for.
+    pub fn asked(&self) -> u32 {
+        self.inner.lock().unwrap().asked
+    }
+
     pub fn fail_reads(&self, times: u32) {
         self.inner.lock().unwrap().failing = times;
     }
@@ -233,6 +240,7 @@ impl Queue for MemoryQueue {
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         yield_now().await;
         self.answers()?;
+        self.inner.lock().unwrap().asked = maximum_messages;
         let grown = self.grown.notified();
         let read = self.read_now(offset, maximum_messages)?;
         if read.records.is_empty() && offset == read.bounds.maximum && !wait.is_zero() {

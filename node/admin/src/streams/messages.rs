@@ -130,7 +130,7 @@ pub(crate) async fn from(
         let Pull::Found { records, .. } = client.pull(queue, &request).await? else { break };
         let Some(last) = records.last() else { break };
         next = last.queue_offset.saturating_add(1);
-        held = records.iter().map(Record::encoded_len).fold(held, usize::saturating_add);
+        held = Record::total_len(&records).saturating_add(held);
         found.extend(records.into_iter().map(|record| Found { queue: queue.clone(), record }));
     }
     Ok((found, next < maximum))

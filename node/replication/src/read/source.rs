@@ -234,7 +234,7 @@ impl<S: Source> Reader<S> {
             Some(first) if was_at_end => self.gauge.set_caught_up(self.gauge.stored_at(first.store_timestamp)),
             _ => {}
         }
-        let bytes = fetched.records.iter().map(Record::encoded_len).fold(0, usize::saturating_add);
+        let bytes = Record::total_len(&fetched.records);
         let count = u64::try_from(fetched.records.len()).unwrap_or(u64::MAX);
         self.count(count, u64::try_from(bytes).unwrap_or(u64::MAX));
         self.charge.add(bytes);
@@ -325,6 +325,7 @@ mod tests {
         let began = Instant::now();
         assert!(reader.next(&mut staged).await.unwrap().messages > 400, "fewer than a backlog is left");
         assert_eq!(began.elapsed(), Duration::ZERO);
+        assert!(queue.asked() > ONE_PULL);
     }
 
     #[tokio::test(start_paused = true)]
@@ -332,7 +333,7 @@ mod tests {
         let queue = queue(500);
         let (mut reader, mut staged) = (reader(&queue, 0), batcher());
         let ready = reader.next(&mut staged).await.unwrap();
-        assert_eq!(ready.messages, 32);
+        assert_eq!((ready.messages, queue.asked()), (32, ONE_PULL));
         assert!(timeout(Duration::from_secs(60), reader.read_ahead(&mut staged)).await.is_err());
         assert!(staged.is_empty());
         reader.release(ready.source_bytes);

@@ -277,7 +277,7 @@ impl BatchWriter {
 
     /// Allocates memory for these records at once.
     pub(crate) fn reserve(&mut self, records: &[Record]) {
-        self.raw.reserve(records.iter().map(Record::encoded_len).fold(0, usize::saturating_add));
+        self.raw.reserve(Record::total_len(records));
     }
 
     /// True if another record can be added or dropped.

@@ -125,7 +125,7 @@ impl Shared {
             self.history.live_read();
         }
         let bytes = read.left_out.as_ref().map_or(0, |left_out| usize::try_from(left_out.bytes).unwrap_or(usize::MAX));
-        let bytes = read.records.iter().map(Record::encoded_len).fold(bytes, usize::saturating_add);
+        let bytes = Record::total_len(&read.records).saturating_add(bytes);
         let mut state = self.lock();
         let busy_since = if state.reads_history { state.busy_since } else { Instant::now() };
         let owed = if is_history { state.owed.saturating_add(bytes) } else { 0 };
@@ -273,7 +273,7 @@ mod tests {
         let node = Node::new(50);
         let (first, second) = (node.source(2), node.source(2));
         let read = first.read(0, 32, ANSWER).await.unwrap();
-        let bytes = read.records.iter().map(Record::encoded_len).sum::<usize>();
+        let bytes = Record::total_len(&read.records);
         let limit = |reads: u64| {
             for source in [&first, &second] {
                 source.source.queue.limit_history(Some(reads * u64::try_from(bytes).unwrap()));
@@ -292,6 +292,10 @@ mod tests {
         assert!((1_950..=2_050).contains(&reads_in(&first, time).await), "the broker allows more by now");
         let live = node.source(0);
         assert_eq!(reads_in(&live, Duration::from_secs(1)).await, 100, "no limit for live messages");
+        for (source, asked) in [(&first, ONE_PULL), (&Node::new(50).source(2), 1_024)] {
+            source.read(0, 1_024, ANSWER).await.unwrap();
+            assert_eq!(source.source.queue.asked(), asked, "several pulls at once could exceed the limit");
+        }
     }
 
     #[tokio::test(start_paused = true)]

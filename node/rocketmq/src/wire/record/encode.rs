@@ -25,6 +25,12 @@ impl Record {
             .into_iter()
             .fold(FIXED_BYTES, usize::saturating_add)
     }
+
+    /// Sum of the records' [`Self::encoded_len`].
+    #[must_use]
+    pub fn total_len(records: &[Self]) -> usize {
+        records.iter().map(Self::encoded_len).fold(0, usize::saturating_add)
+    }
 }
 
 /// Appends a record as a broker stores it, in version 1 if the topic is short enough.
