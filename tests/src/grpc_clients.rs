@@ -1,9 +1,13 @@
 //! Apache's gRPC clients for Python and Node.js: `tests/python/receive.py` and `tests/node/receive.js` receive the
-//! messages of a topic.
+//! messages of a topic. And a bridge made of its client for Java.
+
+use std::path::Path;
+use std::process::Command;
 
 use serde::Deserialize;
 
-use crate::brokers::Access;
+use crate::brokers::{Access, grpc_client_jars};
+use crate::java;
 use crate::npm::{self, NODE_JS};
 use crate::python::{self, Steps, finished, steps};
 
@@ -50,4 +54,15 @@ impl GrpcClient {
         };
         printed.into_iter().map(|(_, message)| serde_json::from_value(message).unwrap()).collect()
     }
+}
+
+/// Command of `tests/java/GrpcBridge.java`, without its arguments. The client writes its logs below `home`.
+pub fn java_bridge(home: &Path) -> Command {
+    let (jars, source) = (grpc_client_jars(), include_str!("../java/GrpcBridge.java"));
+    let classes = java::compiled("grpc-bridge", &[("GrpcBridge.java", source)], &jars);
+    let mut command = Command::new("java");
+    // The default compilers, because the small JVM of the other programs would make the comparison unfair.
+    command.args(["-Xms512m", "-Xmx512m"]).arg(format!("-Duser.home={}", home.display()));
+    command.arg("-cp").arg(format!("{}:{}/*", classes.display(), jars.display())).arg("GrpcBridge");
+    command
 }

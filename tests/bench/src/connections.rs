@@ -7,14 +7,16 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use super::arena::{Arena, BODY, Cost, QUEUES, SOURCE};
+use super::arena::{Arena, BODY, COPY_TIMEOUT, Cost, QUEUES, SOURCE, arrivals};
 use super::command::Runs;
 use super::latency::Latency;
 use causeway_tests::brokers::{Access, Cluster};
+use causeway_tests::grpc_clients::java_bridge;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::load::Load;
-use causeway_tests::measure::page::{median, processor, section};
+use causeway_tests::measure::page::{median, missed, processor, section};
 use causeway_tests::orders::held;
+use causeway_tests::process::Process;
 use causeway_tests::scenario::Topic;
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings, instance};
@@ -132,6 +134,20 @@ impl Connection {
     }
 }
 
+/// Copies all messages of the source with Apache's Java client for gRPC, over as many connections as a node has.
+fn copy_with_java(arena: &Arena, round: usize, messages: u64) -> Cost {
+    let (target, group) = (format!("java-{round}"), format!("group-java-{round}"));
+    arena.cluster.admin().create_topic(&target, QUEUES);
+    arena.cluster.admin().create_group(0, &group);
+    let endpoint = arena.cluster.proxy.as_ref().expect("a cluster with a proxy").grpc_address();
+    let mut command = java_bridge(arena.folder());
+    command.args([&endpoint, SOURCE, &target, &group, &QUEUES.to_string()]);
+    let mut bridge = Process::start("bridge", command, &arena.folder().join(format!("{target}.log")));
+    let runs = || assert!(bridge.ended().is_none(), "the bridge ended:\n{}", bridge.log_tail(40));
+    let [first, last] = arrivals(&arena.cluster, &target, QUEUES, messages, COPY_TIMEOUT, runs);
+    Cost::new(messages, bridge.cpu_seconds(), last.duration_since(first).as_secs_f64(), 0.0)
+}
+
 /// A SOCKS 5 proxy on threads of its own.
 struct Forward {
     proxy: ForwardProxy,
@@ -160,6 +176,7 @@ pub(super) fn run(options: &Options) -> String {
     let arena = Arena::start(true);
     arena.fill_source(messages, Content::Same);
     let mut costs: BTreeMap<Connection, Vec<Cost>> = BTreeMap::new();
+    let mut java = Vec::new();
     for round in 0..rounds {
         for connection in Connection::ALL {
             let cost = connection.copy(&arena, round, messages);
@@ -167,20 +184,26 @@ pub(super) fn run(options: &Options) -> String {
             eprintln!("round {round}: {name:<26} {cpu:8.2} CPU-s/M {rate:9.0} msg/s");
             costs.entry(connection).or_default().push(cost);
         }
+        eprintln!("round {round}: Apache's Java client");
+        java.push(copy_with_java(&arena, round, messages));
     }
     let latencies = Connection::ALL.map(|connection| {
         eprintln!("latency: {}", connection.name());
         (connection, connection.latency(&arena, options.rate))
     });
-    page(options, &costs, &latencies)
+    page(options, (&costs, &java), &latencies)
 }
 
-fn page(options: &Options, costs: &BTreeMap<Connection, Vec<Cost>>, latencies: &[(Connection, Latency)]) -> String {
+fn page(
+    options: &Options,
+    (costs, java): (&BTreeMap<Connection, Vec<Cost>>, &[Cost]),
+    latencies: &[(Connection, Latency)],
+) -> String {
     let out = section(
         "Connections",
         &format!(
             "One RocketMQ 5.5.0 broker with a proxy, as source and target ({}). {} messages of {BODY} bytes in {QUEUES} queues; \
-             latency at {} messages/s. CPU time is the node's alone, from its start.",
+             latency at {} messages/s. CPU time is that of the node or the Java client alone, from its start.",
             processor(),
             grouped(options.runs.messages),
             grouped(options.rate)
@@ -195,17 +218,26 @@ fn page(options: &Options, costs: &BTreeMap<Connection, Vec<Cost>>, latencies: &
         "99th percentile",
     ]);
     let first = &costs[&Connection::NameServer];
-    for (connection, latency) in latencies {
-        let runs = &costs[connection];
+    let rows = latencies.iter().map(|(connection, latency)| (connection.name(), &costs[connection][..], Some(latency)));
+    for (name, runs, latency) in rows.chain([("the same, Apache's Java client 5.2.0", java, None)]) {
         let ratios = runs.iter().zip(first).map(|(run, first)| run.cpu_per_million / first.cpu_per_million);
         table.row(&[
-            connection.name().to_owned(),
+            name.to_owned(),
             format!("{:.2}", median(runs.iter().map(|run| run.cpu_per_million))),
             format!("{:.1} x", median(ratios)),
             grouped(median(runs.iter().map(|run| run.rate)) as u64),
-            format!("{} ms", latency.p50),
-            format!("{} ms", latency.p99),
+            latency.map(|latency| format!("{} ms", latency.p50)).unwrap_or_default(),
+            latency.map(|latency| format!("{} ms", latency.p99)).unwrap_or_default(),
         ]);
     }
+    let grpc = &costs[&Connection::Grpc];
+    let (cpu, rate) = (
+        median(grpc.iter().map(|run| run.cpu_per_million)),
+        median(grpc.iter().zip(java).map(|(run, java)| run.rate / java.rate)),
+    );
     out + table.text()
+        + &missed(&[
+            ("as many messages a second over gRPC as Apache's client", format!("{rate:.2} x"), rate >= 1.0),
+            ("at most 6 CPU-seconds per million over gRPC", format!("{cpu:.0}"), cpu <= 6.0),
+        ])
 }
