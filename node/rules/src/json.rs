@@ -17,6 +17,7 @@ pub(crate) use path_text::PathText;
 mod document;
 mod parser;
 mod path_text;
+mod scan;
 
 /// Maximum nesting of arrays and objects, the same as in `serde_json`.
 pub const MAXIMUM_DEPTH: usize = 128;

@@ -20,31 +20,42 @@ pub(crate) const SHARDING_KEY: &str = "__SHARDINGKEY";
 pub(crate) fn rewrite(record: &Record, outgoing: Outgoing) -> Result<Record, properties::Error> {
     let Outgoing { body, properties: new, keys, tags, sharding_key } = outgoing;
     let named = [(KEYS, keys), (TAGS, tags), (SHARDING_KEY, sharding_key)];
-    let keeps = |name: &[u8]| {
-        if let Some((_, change)) = named.iter().find(|(own, _)| own.as_bytes() == name) {
-            return *change == Change::Keep;
-        }
-        let Some(new) = &new else { return true };
-        let is_system = std::str::from_utf8(name).is_ok_and(is_system_property);
-        is_own(name) || (is_system && new.iter().all(|(set, _)| set.as_bytes() != name))
-    };
-    let mut written = BytesMut::new();
-    properties::retain(&record.properties, keeps, &mut written);
-    for (name, change) in &named {
-        if let Change::Set(value) = change {
-            properties::append(name, value.as_bytes(), &mut written)?;
-        }
+    let mut changed = record.clone();
+    if new.is_some() || named.iter().any(|(_, change)| *change != Change::Keep) {
+        changed.properties = rewrite_properties(&record.properties, &named, new.as_deref())?;
     }
-    for (name, value) in new.iter().flatten() {
-        properties::append(name, value.as_bytes(), &mut written)?;
-    }
-    let mut changed = Record { properties: written.freeze(), ..record.clone() };
     if let Some(body) = body {
         changed.body_crc = body_crc(&body);
         changed.body = Bytes::from(body);
         changed.sys_flag &= !(COMPRESSED | COMPRESSION_TYPE);
     }
     Ok(changed)
+}
+
+fn rewrite_properties(
+    old: &[u8],
+    named: &[(&str, Change)],
+    new: Option<&[(String, String)]>,
+) -> Result<Bytes, properties::Error> {
+    let keeps = |name: &[u8]| {
+        if let Some((_, change)) = named.iter().find(|(own, _)| own.as_bytes() == name) {
+            return *change == Change::Keep;
+        }
+        let Some(new) = new else { return true };
+        let is_system = std::str::from_utf8(name).is_ok_and(is_system_property);
+        is_own(name) || (is_system && new.iter().all(|(set, _)| set.as_bytes() != name))
+    };
+    let mut written = BytesMut::with_capacity(old.len());
+    properties::retain(old, keeps, &mut written);
+    for (name, change) in named {
+        if let Change::Set(value) = change {
+            properties::append(name, value.as_bytes(), &mut written)?;
+        }
+    }
+    for (name, value) in new.into_iter().flatten() {
+        properties::append(name, value.as_bytes(), &mut written)?;
+    }
+    Ok(written.freeze())
 }
 
 #[cfg(test)]

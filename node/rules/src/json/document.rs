@@ -5,12 +5,9 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use serde_json::value::RawValue;
-
-use super::{Error, Json, MAXIMUM_DEPTH, Step, parser};
+use super::{Error, Json, Step, parser, scan};
 
 #[derive(Debug)]
 pub(crate) struct Document<'t> {
@@ -29,7 +26,7 @@ struct Part {
 
 #[derive(Debug)]
 enum Children {
-    /// Sorted by name. Of several members with one name, only the last.
+    /// Sorted by name. Members with one name keep their order, and the last one counts.
     Members(Vec<(Range<usize>, Part)>),
     Elements(Vec<Part>),
 }
@@ -39,8 +36,7 @@ impl<'t> Document<'t> {
     /// Those of [`Json::parse`].
     pub(crate) fn new(text: Cow<'t, str>) -> Result<Self, Error> {
         let range = 0..text.len();
-        // `serde_json` skips values without looking at their surrogate pairs or their depth.
-        let children = if has_surrogate(&text) || is_too_deep(&text) { None } else { split(&text, &text) };
+        let children = split(&text, &text);
         let value = match children {
             Some(_) => OnceCell::new(),
             None => Ok(Json::parse(&text)?).into(),
@@ -68,8 +64,9 @@ impl Children {
     fn get(&self, text: &str, step: &Step) -> Option<&Part> {
         match (self, step) {
             (Self::Members(members), Step::Member(wanted)) => {
-                let position = members.binary_search_by(|(name, _)| slice(text, name).cmp(wanted)).ok()?;
-                members.get(position).map(|(_, part)| part)
+                let end = members.partition_point(|(name, _)| slice(text, name) <= &**wanted);
+                let (name, part) = members.get(end.checked_sub(1)?)?;
+                (slice(text, name) == &**wanted).then_some(part)
             }
             (Self::Elements(elements), Step::Element(index)) => elements.get(*index),
             (Self::Elements(elements), Step::ElementFromEnd(distance)) => {
@@ -82,47 +79,27 @@ impl Children {
 
 /// Checks and splits `value`, which is a slice of `text`.
 fn split(text: &str, value: &str) -> Option<Children> {
-    let range = |inner: &str| {
+    let range = |inner: &[u8]| {
         let start = inner.as_ptr().addr().saturating_sub(text.as_ptr().addr());
         start..start.saturating_add(inner.len())
     };
-    let part = |raw: &RawValue| Part { range: range(raw.get()), children: OnceCell::new(), value: OnceCell::new() };
-    if value.trim_ascii_start().starts_with('{') {
-        let members: BTreeMap<&str, &RawValue> = serde_json::from_str(value).ok()?;
-        return Some(Children::Members(members.into_iter().map(|(name, raw)| (range(name), part(raw))).collect()));
+    let part = |inner: &[u8]| Part { range: range(inner), children: OnceCell::new(), value: OnceCell::new() };
+    if !value.trim_ascii_start().starts_with('{') {
+        let mut elements = Vec::new();
+        scan::split(value, |_, element| elements.push(part(element)))?;
+        return Some(Children::Elements(elements));
     }
-    let elements: Vec<&RawValue> = serde_json::from_str(value).ok()?;
-    Some(Children::Elements(elements.into_iter().map(part).collect()))
+    let (mut members, mut has_escape) = (Vec::new(), false);
+    scan::split(value, |name, member| {
+        has_escape |= name.contains(&b'\\');
+        members.push((range(name), part(member)));
+    })?;
+    members.sort_by_key(|(name, _)| slice(text, name));
+    (!has_escape).then_some(Children::Members(members))
 }
 
 fn slice<'t>(text: &'t str, range: &Range<usize>) -> &'t str {
     text.get(range.clone()).unwrap_or_default()
-}
-
-/// True if the text may have an escape from `\ud800` to `\udfff`.
-fn has_surrogate(text: &str) -> bool {
-    text.contains('\\') && (text.contains("\\ud") || text.contains("\\uD"))
-}
-
-fn is_too_deep(text: &str) -> bool {
-    // Compilers count this with vector instructions, and it decides for most messages.
-    let opening = |chunk: &[u8]| chunk.iter().fold(0_u8, |sum, byte| sum.wrapping_add(u8::from(byte | 0x20 == b'{')));
-    if text.as_bytes().chunks(128).map(|chunk| usize::from(opening(chunk))).sum::<usize>() <= MAXIMUM_DEPTH {
-        return false;
-    }
-    let (mut depth, mut is_quoted, mut bytes) = (0_usize, false, text.bytes());
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'\\' => _ = bytes.next(),
-            b'"' => is_quoted = !is_quoted,
-            _ if is_quoted => {}
-            b'{' | b'[' if depth == MAXIMUM_DEPTH => return true,
-            b'{' | b'[' => depth = depth.saturating_add(1),
-            b'}' | b']' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-    }
-    false
 }
 
 #[cfg(test)]
@@ -132,6 +109,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::json::MAXIMUM_DEPTH;
 
     /// Compares the document with the parsed text, at all paths of up to three of these steps.
     fn assert_like_parsed(text: &str) {
