@@ -95,6 +95,8 @@ pub(crate) struct Batcher {
     refused: Option<(i64, String)>,
     /// Complete sends, in order.
     closed: VecDeque<PreparedSend>,
+    /// Their source bytes. With exact born timestamps there are hundreds of them, too many to add up for each send.
+    closed_bytes: usize,
     /// The send that receives further records. Its `message` and `bytes` are set when it is closed.
     open: PreparedSend,
     batch: Batch,
@@ -129,6 +131,7 @@ impl Batcher {
             writes_letters: false,
             refused: None,
             closed: VecDeque::new(),
+            closed_bytes: 0,
             open: PreparedSend::default(),
             batch: Batch::new(limits.message_bytes),
             shared: None,
@@ -151,6 +154,7 @@ impl Batcher {
     /// Discards all staged records. The next copy follows the copy of the record before this source offset.
     pub(crate) fn restart(&mut self, after_last_copy: i64) {
         self.closed.clear();
+        self.closed_bytes = 0;
         self.open = PreparedSend::default();
         self.shared = None;
         self.batch = Batch::new(self.limits.message_bytes);
@@ -214,7 +218,7 @@ impl Batcher {
                 if !self.writes_letters {
                     return Err(Fault::BadRecord { offset: record.queue_offset, reason });
                 }
-                self.closed.push_back(PreparedSend::of_letter(Letter { record: record.clone(), reason }));
+                self.push_closed(PreparedSend::of_letter(Letter { record: record.clone(), reason }));
             }
         }
         if let Some(last) = records.last().filter(|_| self.open.first.is_some()) {
@@ -303,7 +307,9 @@ impl Batcher {
         if self.closed.is_empty() {
             self.close(None);
         }
-        self.closed.pop_front()
+        let ready = self.closed.pop_front()?;
+        self.closed_bytes = self.closed_bytes.saturating_sub(ready.source_bytes);
+        Some(ready)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -333,7 +339,7 @@ impl Batcher {
 
     /// Source bytes of all staged records.
     pub(crate) fn staged_bytes(&self) -> usize {
-        self.closed.iter().chain([&self.open]).map(|ready| ready.source_bytes).sum()
+        self.closed_bytes.saturating_add(self.open.source_bytes)
     }
 
     /// Completes the open send, unless it is empty. `last` is its last record; none if that is already set.
@@ -353,6 +359,11 @@ impl Batcher {
             Content::Batch(bytes) => bytes.len(),
             Content::Single { body, properties, .. } => batch::encoded_len(body.len(), properties.len()),
         });
+        self.push_closed(ready);
+    }
+
+    fn push_closed(&mut self, ready: PreparedSend) {
+        self.closed_bytes = self.closed_bytes.saturating_add(ready.source_bytes);
         self.closed.push_back(ready);
     }
 }

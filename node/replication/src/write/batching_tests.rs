@@ -74,6 +74,23 @@ fn a_batch_ends_at_its_bytes_and_its_messages() {
 }
 
 #[test]
+fn staged_bytes_are_those_of_the_records_that_were_not_taken() {
+    let mut batcher = batcher(LIMITS);
+    batcher.write_letters();
+    // Batches, a single send and a dead letter.
+    let records = records([500, 500, 500, 500, 3_000, 3_001, 10].map(sized));
+    batcher.stage(&records).unwrap();
+    batcher.restart(0);
+    assert_eq!(batcher.staged_bytes(), 0);
+    batcher.stage(&records).unwrap();
+    while let Some(next) = batcher.position() {
+        assert_eq!(batcher.staged_bytes(), Record::total_len(&records[usize::try_from(next).unwrap()..]));
+        batcher.take().unwrap();
+    }
+    assert_eq!(batcher.staged_bytes(), 0);
+}
+
+#[test]
 fn a_batch_ends_where_what_all_share_changes() {
     let compressed = |on: bool| Message { sys_flag: i32::from(on) | 0x10, ..message(0) };
     let sends = all(batcher(LIMITS), records([false, false, true, true, false].map(compressed)));

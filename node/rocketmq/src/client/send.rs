@@ -184,7 +184,7 @@ fn encode(queue: &Queue, message: &OutgoingBatch, group: &str, is_typed: bool) -
         }
     };
     let properties = if is_typed { Cow::Owned(format!("{properties}{COPY}")) } else { properties };
-    let mut fields = Fields::new();
+    let mut fields = Fields::with_capacity(properties.len().saturating_add(256), 16);
     fields.push("a", group);
     fields.push("b", &queue.topic);
     fields.push("c", NO_DEFAULT_TOPIC);
