@@ -4,6 +4,10 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
+use causeway_core::codec;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use crate::error::Error;
 
 /// Suffix of incomplete files.
@@ -48,6 +52,23 @@ pub(crate) fn read(path: &Path, maximum: u64) -> Result<Option<Vec<u8>>, Error> 
         return Err(Error::corrupt(path.display().to_string(), format!("longer than {maximum} bytes")));
     }
     Ok(Some(bytes))
+}
+
+/// Replaces `path` by a CRC-32 (little endian) and the encoded value.
+pub(crate) fn write_value(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    let content = codec::encode(value).map_err(|error| Error::unstorable(path.display().to_string(), error))?;
+    replace(path, &[&crc32fast::hash(&content).to_le_bytes(), &content])
+}
+
+/// Reads a file of [`write_value`] with at most `maximum` bytes; none if it does not exist.
+pub(crate) fn read_value<T: DeserializeOwned>(path: &Path, maximum: u64) -> Result<Option<T>, Error> {
+    let Some(bytes) = read(path, maximum)? else { return Ok(None) };
+    let damaged = |reason: &str| Error::corrupt(path.display().to_string(), reason);
+    let (stored, content) = bytes.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
+    if crc32fast::hash(content) != u32::from_le_bytes(*stored) {
+        return Err(damaged("the checksum does not match"));
+    }
+    codec::decode(content).map(Some).map_err(|error| damaged(&error.to_string()))
 }
 
 fn unfinished(path: &Path) -> PathBuf {

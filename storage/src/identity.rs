@@ -5,7 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-use causeway_core::codec as binary;
 use causeway_core::ids::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -53,18 +52,9 @@ fn path(directory: &Path) -> PathBuf {
 
 /// Reads the file; none if the directory was never used.
 pub(crate) fn read(directory: &Path) -> Result<Option<Identity>, Error> {
-    let path = path(directory);
-    let Some(bytes) = durable_file::read(&path, MAXIMUM_FILE_BYTES)? else { return Ok(None) };
-    let damaged = |reason: &str| Error::corrupt(path.display().to_string(), reason);
-    let (stored, content) = bytes.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
-    if crc32fast::hash(content) != u32::from_le_bytes(*stored) {
-        return Err(damaged("the checksum does not match"));
-    }
-    binary::decode(content).map(Some).map_err(|error| damaged(&error.to_string()))
+    durable_file::read_value(&path(directory), MAXIMUM_FILE_BYTES)
 }
 
 pub(crate) fn write(directory: &Path, identity: &Identity) -> Result<(), Error> {
-    let path = path(directory);
-    let content = binary::encode(identity).map_err(|error| Error::unstorable(path.display().to_string(), error))?;
-    durable_file::replace(&path, &[&crc32fast::hash(&content).to_le_bytes(), &content])
+    durable_file::write_value(&path(directory), identity)
 }

@@ -1,13 +1,12 @@
 //! The file `SETTLED`: ownerships of partitions that a process ended with every send answered.
 //!
 //! A node writes it when it stops, and takes it when it starts. Without it, partitions wait for requests in flight, so
-//! losing it costs only time. Layout: a CRC-32 (big endian), then the encoded [`Settled`].
+//! losing it costs only time. Layout: a CRC-32 (little endian), then the encoded [`Settled`].
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use causeway_core::codec;
 use causeway_core::ids::Epoch;
 use causeway_core::partition::PartitionId;
 
@@ -25,26 +24,17 @@ pub type Settled = BTreeMap<PartitionId, Epoch>;
 
 /// Records ownerships. The process must not send under them any more.
 pub fn write(directory: &Path, settled: &Settled) -> Result<(), Error> {
-    let bytes = codec::encode(settled).map_err(|error| Error::unstorable(FILE, error))?;
-    durable_file::replace(&directory.join(FILE), &[&crc32fast::hash(&bytes).to_be_bytes(), &bytes])
+    durable_file::write_value(&directory.join(FILE), settled)
 }
 
 /// Returns what the last process recorded, and removes the file, also if it is damaged.
 pub fn take(directory: &Path) -> Result<Settled, Error> {
     let path = directory.join(FILE);
-    let Some(read) = durable_file::read(&path, u64::try_from(MAXIMUM_VALUE_BYTES).unwrap_or(u64::MAX)).transpose()
-    else {
-        return Ok(Settled::new());
-    };
+    let maximum = u64::try_from(MAXIMUM_VALUE_BYTES).unwrap_or(u64::MAX);
+    let Some(read) = durable_file::read_value(&path, maximum).transpose() else { return Ok(Settled::new()) };
     fs::remove_file(&path).map_err(Error::io("remove", &path))?;
     durable_file::sync_parent(&path)?;
-    let (bytes, place) = (read?, path.display().to_string());
-    match bytes.split_first_chunk() {
-        Some((sum, rest)) if u32::from_be_bytes(*sum) == crc32fast::hash(rest) => {
-            codec::decode(rest).map_err(|error| Error::corrupt(place, error))
-        }
-        _ => Err(Error::corrupt(place, crate::codec::Error::Checksum)),
-    }
+    read
 }
 
 #[cfg(test)]
