@@ -191,12 +191,13 @@ pub(super) fn run(options: &Options) -> String {
         eprintln!("latency: {}", connection.name());
         (connection, connection.latency(&arena, options.rate))
     });
-    page(options, (&costs, &java), &latencies)
+    page(options, &costs, &java, &latencies)
 }
 
 fn page(
     options: &Options,
-    (costs, java): (&BTreeMap<Connection, Vec<Cost>>, &[Cost]),
+    costs: &BTreeMap<Connection, Vec<Cost>>,
+    java: &[Cost],
     latencies: &[(Connection, Latency)],
 ) -> String {
     let out = section(

@@ -45,7 +45,7 @@ fn rewrite_properties(
         let is_system = std::str::from_utf8(name).is_ok_and(is_system_property);
         is_own(name) || (is_system && new.iter().all(|(set, _)| set.as_bytes() != name))
     };
-    let mut written = BytesMut::with_capacity(old.len());
+    let mut written = BytesMut::new();
     properties::retain(old, keeps, &mut written);
     for (name, change) in named {
         if let Change::Set(value) = change {

@@ -43,7 +43,7 @@ impl Client {
             let expected = began.elapsed().saturating_mul(u32::try_from(pages.len()).unwrap_or(u32::MAX));
             let timeout = expected.saturating_add(LEAST_TIMEOUT).min(self.inner.settings.request_timeout);
             // Boxed, because every read contains this future.
-            Box::pin(self.extend(queue, &mut pulled, (connection, timeout), &pages)).await;
+            Box::pin(self.extend(queue, &mut pulled, connection, &pages, timeout)).await;
         }
         Ok((pulled, connection))
     }
@@ -53,8 +53,9 @@ impl Client {
         &self,
         queue: &Queue,
         pulled: &mut Pull,
-        (connection, timeout): (u64, Duration),
+        connection: u64,
         pages: &[PullRequest],
+        timeout: Duration,
     ) -> Option<()> {
         let Pull::Found { records, bytes, next_offset, maximum_offset, .. } = pulled else { return None };
         let route = self.inner.directory.peek(&queue.topic)?;
