@@ -5,6 +5,8 @@
 //! that would apply to the whole binary. So `serde_json` only validates the text, and [`parse`](Json::parse) splits the
 //! valid text into values. Members keep their order and repeated names; the last member with a name counts. Depth is
 //! limited by [`MAXIMUM_DEPTH`].
+//!
+//! Bodies of messages are read as a `Document`, which checks them with `scan` and parses only what a rule names.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -49,16 +49,25 @@ fn skip_items(bytes: &[u8], depth: usize) -> Option<&[u8]> {
     items(bytes, depth, |_, _| {})
 }
 
-/// Reads a string from after its opening quote.
+/// Reads a string from after its opening quote. Most have no escape, and this part is small enough to be inlined.
 #[inline]
-fn string(mut bytes: &[u8]) -> Option<&[u8]> {
+fn string(bytes: &[u8]) -> Option<&[u8]> {
+    match skip_plain(bytes) {
+        [b'"', rest @ ..] => Some(rest),
+        other => rest_of_string(other),
+    }
+}
+
+/// Reads the rest of a string from where [`skip_plain`] has stopped.
+#[cold]
+fn rest_of_string(mut bytes: &[u8]) -> Option<&[u8]> {
     loop {
-        bytes = match skip_plain(bytes) {
+        bytes = skip_plain(match bytes {
             [b'"', rest @ ..] => return Some(rest),
             [b'\\', rest @ ..] => escape(rest)?,
             [0x20..=0xff, rest @ ..] => rest,
             _ => return None,
-        };
+        });
     }
 }
 

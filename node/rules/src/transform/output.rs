@@ -5,6 +5,9 @@ use std::fmt::{self, Write};
 use crate::event::Field;
 use crate::json::{Json, quoted};
 
+/// Initial capacity. Without it, a short text is moved several times while it grows.
+const USUAL_BYTES: usize = 128;
+
 /// Text that never exceeds its limit in bytes; a write beyond it returns [`fmt::Error`].
 #[derive(Debug)]
 pub(super) struct Output {
@@ -13,8 +16,8 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) const fn new(limit: usize) -> Self {
-        Self { text: String::new(), limit }
+    pub(super) fn new(limit: usize) -> Self {
+        Self { text: String::with_capacity(USUAL_BYTES), limit }
     }
 
     pub(super) const fn limit(&self) -> usize {
