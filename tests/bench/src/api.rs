@@ -1,12 +1,13 @@
 //! The API with few and with many streams: answers a second, and the time of the slowest. It needs no broker.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::scope;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::{Value, json};
 
-use causeway_tests::measure::page::{processor, section};
+use causeway_tests::measure::page::{missed, processor, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
 
@@ -68,6 +69,8 @@ struct Answers {
     median: Duration,
     /// 99th percentile.
     slowest: Duration,
+    /// Size of the largest answer.
+    bytes: u64,
 }
 
 pub(super) fn run(options: &Options) -> String {
@@ -116,7 +119,9 @@ fn fill(node: &Node, tokens: &[String], first: usize, count: usize) {
             scope.spawn(move || {
                 let agent = agent();
                 let own = (first..count).filter(|number| number % CLIENTS == client);
-                own.for_each(|number| create(&agent, node, &tokens[number % USERS], &format!("stream-{number}")));
+                for number in own {
+                    create(&agent, node, &tokens[number % USERS], &format!("stream-{number}"));
+                }
             });
         }
     });
@@ -124,21 +129,22 @@ fn fill(node: &Node, tokens: &[String], first: usize, count: usize) {
 
 /// Sends requests from all clients for a while. There are `streams` streams, of which [`fill`] made the first `named`.
 fn measure(node: &Node, tokens: &[String], request: Request, [streams, named]: [usize; 2], time: Duration) -> Answers {
-    let began = Instant::now();
+    let (began, largest) = (Instant::now(), AtomicU64::new(0));
     let client = |client: usize, tokens: &[String]| {
         let (agent, mut times) = (agent(), Vec::new());
         while began.elapsed() < time {
             let sent = Instant::now();
             let number = times.len();
             let token = &tokens[number % USERS];
-            match request {
+            let bytes = match request {
                 Request::Show => get(&agent, node, token, &format!("/v1/streams/stream-{}", number % named), PLAIN),
                 Request::List => get(&agent, node, token, "/v1/streams", PLAIN),
                 Request::Status => get(&agent, node, token, "/v1/status", PLAIN),
                 Request::CompressedStatus => get(&agent, node, token, "/v1/status", "gzip"),
                 Request::Create => create(&agent, node, token, &format!("new-{streams}-{client}-{number}")),
-            }
+            };
             times.push(sent.elapsed());
+            largest.fetch_max(bytes, Ordering::Relaxed);
         }
         times
     };
@@ -153,29 +159,40 @@ fn measure(node: &Node, tokens: &[String], request: Request, [streams, named]: [
     times.sort_unstable();
     let at = |percentile: usize| times[(times.len() - 1) * percentile / 100];
     let per_second = times.len() as f64 / seconds;
-    Answers { streams, request, count: times.len(), per_second, median: at(50), slowest: at(99) }
+    Answers {
+        streams,
+        request,
+        count: times.len(),
+        per_second,
+        median: at(50),
+        slowest: at(99),
+        bytes: largest.into_inner(),
+    }
 }
 
 fn agent() -> ureq::Agent {
     ureq::Agent::config_builder().timeout_global(Some(Duration::from_secs(60))).build().new_agent()
 }
 
-fn get(agent: &ureq::Agent, node: &Node, token: &str, path: &str, encoding: &str) {
+/// Returns the size of the answer.
+fn get(agent: &ureq::Agent, node: &Node, token: &str, path: &str, encoding: &str) -> u64 {
     let request =
         agent.get(format!("http://{}{path}", node.address())).header("Authorization", format!("Bearer {token}"));
     request
         .header("Accept-Encoding", encoding)
         .call()
         .and_then(|answer| Ok(std::io::copy(&mut answer.into_body().into_reader(), &mut std::io::sink())?))
-        .unwrap_or_else(|error| panic!("{path}: {error}"));
+        .unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn create(agent: &ureq::Agent, node: &Node, token: &str, name: &str) {
+/// Returns the size of the answer.
+fn create(agent: &ureq::Agent, node: &Node, token: &str, name: &str) -> u64 {
     let end = |instance: &str| json!({ "instance": instance, "topic": name });
     let body = json!({ "name": name, "source": end("source"), "target": end("target") });
     let request = agent.post(format!("http://{}/v1/streams", node.address()));
     let answer = request.header("Authorization", format!("Bearer {token}")).send_json(&body);
-    answer.and_then(|mut answer| answer.body_mut().read_to_vec()).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let body = answer.and_then(|mut answer| answer.body_mut().read_to_vec());
+    body.unwrap_or_else(|error| panic!("{name}: {error}")).len() as u64
 }
 
 fn page(measured: &[Answers]) -> String {
@@ -187,7 +204,8 @@ fn page(measured: &[Answers]) -> String {
             processor()
         ),
     );
-    let mut table = Table::new(&["request", "streams", "requests/s", "median", "99th percentile"]);
+    let mut table =
+        Table::new(&["request", "streams", "requests/s", "median", "99th percentile", "bytes of an answer"]);
     let milliseconds = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1_000.0);
     for answers in measured {
         table.row(&[
@@ -196,7 +214,17 @@ fn page(measured: &[Answers]) -> String {
             grouped(answers.per_second as u64),
             milliseconds(answers.median),
             milliseconds(answers.slowest),
+            grouped(answers.bytes),
         ]);
     }
+    let status = |goal, request| {
+        let answers = measured.iter().rfind(|answers| answers.request == request).expect("each kind is measured");
+        let is_reached = answers.per_second >= 500.0 && answers.median <= Duration::from_millis(20);
+        (goal, format!("{:.0} a second in {}", answers.per_second, milliseconds(answers.median)), is_reached)
+    };
     out + table.text()
+        + &missed(&[
+            status("the status 500 times a second in 20 ms, without gzip", Request::Status),
+            status("the status 500 times a second in 20 ms, with gzip", Request::CompressedStatus),
+        ])
 }

@@ -5,20 +5,21 @@ use std::process::Command;
 
 use clap::{Args, Parser, Subcommand};
 
-use super::{api, buses, connections, console, node, partitions, regions, rules, traces, versions};
+use super::{api, buses, connections, console, node, partitions, regions, rules, takeover, traces, versions};
 use causeway_tests::measure::page::put;
 use causeway_tests::scenario::build;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks.md");
 
 /// Arguments of the benchmarks that `all` runs.
-const ALL: [&str; 9] = [
+const ALL: [&str; 10] = [
     "node --messages 500000 --rounds 5",
     "regions",
     "partitions",
+    "takeover",
     "rules --messages 250000 --rounds 5",
     "connections --rounds 2",
-    "traces --messages 400000 --rounds 5",
+    "traces --messages 400000 --rounds 9",
     "api",
     "console",
     "buses",
@@ -43,6 +44,8 @@ enum Benchmark {
     Regions(regions::Options),
     /// Nodes with many partitions: memory and disk syncs
     Partitions(partitions::Options),
+    /// A node of three dies: time without copies
+    Takeover(takeover::Options),
     /// Filters and transforms: CPU
     Rules(rules::Options),
     /// Name servers, SOCKS 5 and RocketMQ's proxies: CPU, throughput, latency
@@ -79,6 +82,7 @@ impl Benchmark {
             Self::Node(options) => ("node", node::run(options)),
             Self::Regions(options) => ("regions", regions::run(options)),
             Self::Partitions(options) => ("partitions", Some(partitions::run(options))),
+            Self::Takeover(options) => ("takeover", Some(takeover::run(options))),
             Self::Rules(options) => ("rules", rules::run(options)),
             Self::Connections(options) => ("connections", Some(connections::run(options))),
             Self::Traces(options) => ("traces", Some(traces::run(options))),

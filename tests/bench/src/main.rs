@@ -1,7 +1,7 @@
 //! Benchmarks. `causeway-bench NAME` measures one thing and writes its part of `docs/benchmarks.md`.
 //!
-//! One module for each name: [`node`], [`regions`], [`partitions`], [`rules`], [`connections`], [`traces`], [`api`],
-//! [`console`], [`buses`], [`versions`].
+//! One module for each name: [`node`], [`regions`], [`partitions`], [`takeover`], [`rules`], [`connections`],
+//! [`traces`], [`api`], [`console`], [`buses`], [`versions`].
 //!
 //! They share [`command`] (arguments), [`arena`] (copies a topic and measures the cost), [`floor`] (the least work that
 //! copies a topic), [`latency`], and [`causeway_tests::measure`].
@@ -18,6 +18,7 @@ mod node;
 mod partitions;
 mod regions;
 mod rules;
+mod takeover;
 mod traces;
 mod versions;
 

@@ -1,0 +1,171 @@
+//! A node of three dies while messages flow: the time for which its partitions get no copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+
+use super::arena::{Arena, BODY, stream};
+use causeway_tests::measure::bodies::Content;
+use causeway_tests::measure::load::Load;
+use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::members::Members;
+use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::scenario::node::NodeSettings;
+
+const SOURCE: &str = "takeover-source";
+const TARGET: &str = "takeover-target";
+const NODES: usize = 3;
+const QUEUES: u32 = 12;
+
+/// Messages a second over all queues.
+const RATE: u64 = 600;
+
+/// Duration of the traffic before and after a fault.
+const BEFORE: Duration = Duration::from_secs(1);
+const AFTER: Duration = Duration::from_secs(7);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const COPY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Least possible stop with the default settings: lease, margin for clock drift, and the wait for requests in flight.
+const FLOOR_SECONDS: f64 = 2.0 + 0.4 + 1.8;
+
+#[derive(Debug, Args)]
+pub(super) struct Options {
+    /// Rounds, each with every fault
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    FollowerKilled,
+    LeaderKilled,
+    LeaderFrozen,
+}
+
+impl Fault {
+    const ALL: [Self; 3] = [Self::FollowerKilled, Self::LeaderKilled, Self::LeaderFrozen];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::FollowerKilled => "a follower is killed",
+            Self::LeaderKilled => "the leader is killed",
+            Self::LeaderFrozen => "the leader is frozen, as if its machine were gone",
+        }
+    }
+}
+
+/// Seconds without copies after one fault.
+#[derive(Debug, Clone, Copy)]
+struct Stops {
+    /// Longest among the partitions of the dead node.
+    own: f64,
+    /// Longest among the other partitions.
+    others: f64,
+}
+
+pub(super) fn run(options: &Options) -> String {
+    let arena = Arena::start(false);
+    for topic in [SOURCE, TARGET] {
+        arena.cluster.admin().create_topic(topic, QUEUES);
+    }
+    let mut members = Members::found(arena.folder(), &["target"; NODES], &NodeSettings::default());
+    members.any().register("source", &arena.cluster.access());
+    members.any().register("target", &arena.cluster.access());
+    members.any().create_stream(&stream(SOURCE, TARGET));
+    let mut measured: BTreeMap<Fault, Vec<Stops>> = BTreeMap::new();
+    for round in 0..options.rounds {
+        for fault in Fault::ALL {
+            let stops = measure(&arena, &mut members, fault);
+            eprintln!("round {round}: {}: {:.2} s, other partitions {:.2} s", fault.name(), stops.own, stops.others);
+            measured.entry(fault).or_default().push(stops);
+        }
+    }
+    page(&measured, options.rounds)
+}
+
+/// Causes the fault during steady traffic, and brings the node back afterwards.
+fn measure(arena: &Arena, members: &mut Members, fault: Fault) -> Stops {
+    let leader = members.wait_whole();
+    // A node that has returned gets its partitions one after the other.
+    let owners = members.wait("partitions on every node, and no further move", |members| {
+        let owners = members.owners("bench");
+        sleep(BEFORE);
+        let is_spread = (0..NODES).all(|place| owners.values().any(|owner| *owner == Some(place)));
+        (is_spread && members.owners("bench") == owners).then_some(owners)
+    });
+    let victim = if fault == Fault::FollowerKilled { (leader + 1) % NODES } else { leader };
+    let own: BTreeSet<u32> =
+        owners.iter().filter(|(_, owner)| **owner == Some(victim)).map(|(queue, _)| queue.queue).collect();
+    let messages = RATE * (BEFORE + AFTER).as_secs();
+    let load = Load { queues: QUEUES, messages, body: BODY, content: Content::Same, rate: Some(RATE) };
+    let stops = scope(|scope| {
+        let source = arena.cluster.brokers[0].address();
+        scope.spawn(move || load.send(&source, SOURCE));
+        sleep(BEFORE);
+        let watching = scope.spawn(|| longest_stops(arena));
+        match fault {
+            Fault::FollowerKilled | Fault::LeaderKilled => members.kill9(victim),
+            Fault::LeaderFrozen => members.pause(victim),
+        }
+        watching.join().expect("every message is copied")
+    });
+    match fault {
+        Fault::FollowerKilled | Fault::LeaderKilled => members.start(victim),
+        Fault::LeaderFrozen => members.resume(victim),
+    }
+    let longest = |is_own| {
+        let stops = stops.iter().filter(|(queue, _)| own.contains(queue) == is_own);
+        stops.map(|(_, stop)| stop.as_secs_f64()).fold(0.0, f64::max)
+    };
+    Stops { own: longest(true), others: longest(false) }
+}
+
+/// Longest time between two changes of each target queue, from now until the traffic is over and copied.
+fn longest_stops(arena: &Arena) -> BTreeMap<u32, Duration> {
+    let [mut source, mut target] = [SOURCE, TARGET].map(|topic| arena.cluster.end_reader(topic, QUEUES));
+    let began = Instant::now();
+    let (mut changes, mut stops) = (BTreeMap::new(), BTreeMap::<u32, Duration>::new());
+    loop {
+        let (ends, now) = (target.read().expect("the target answers"), Instant::now());
+        for ((_, queue), end) in &ends {
+            let (known, since) = changes.entry(*queue).or_insert((*end, began));
+            if known != end {
+                let stop = stops.entry(*queue).or_default();
+                *stop = (now - *since).max(*stop);
+                (*known, *since) = (*end, now);
+            }
+        }
+        if began.elapsed() > AFTER && ends == source.read().expect("the source answers") {
+            return stops;
+        }
+        assert!(began.elapsed() < COPY_TIMEOUT, "the target ends at {ends:?} after {COPY_TIMEOUT:?}");
+        sleep(POLL_INTERVAL);
+    }
+}
+
+fn page(measured: &BTreeMap<Fault, Vec<Stops>>, rounds: usize) -> String {
+    let conditions = format!(
+        "{NODES} nodes copy {QUEUES} queues with {} messages a second; one RocketMQ 5.5.0 broker as source and target \
+         ({}). Figures are the longest time without copies in a queue; median of {rounds} rounds. The floor is the \
+         {FLOOR_SECONDS:.1} s of the lease and of the wait for requests in flight.",
+        grouped(RATE),
+        processor()
+    );
+    let mut table = Table::new(&["fault", "partitions of that node", "against the floor", "other partitions"]);
+    let own = |stops: &[Stops]| median(stops.iter().map(|stops| stops.own));
+    for (fault, stops) in measured {
+        table.row(&[
+            fault.name().to_owned(),
+            format!("{:.1} s", own(stops)),
+            format!("{:.2} x", own(stops) / FLOOR_SECONDS),
+            format!("{:.1} s", median(stops.iter().map(|stops| stops.others))),
+        ]);
+    }
+    let killed = own(&measured[&Fault::LeaderKilled]);
+    let goal = ("at most 3 s without copies when the leader dies", format!("{killed:.1} s"), killed <= 3.0);
+    section("Takeover", &conditions) + table.text() + &missed(&[goal])
+}
