@@ -223,8 +223,15 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Reports that a member is unreachable, so that appends in flight may be lost.
+    ///
+    /// If it is the leader, only the random part of the election timeout remains. A leader that is still alive keeps
+    /// its office: its next heartbeat restarts the timeout, and voters that reach it refuse the pre-vote.
     pub(crate) fn unreachable(&mut self, node: NodeId) {
         self.node.report_unreachable(node.0);
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Follower && raft.leader_id == node.0 {
+            raft.election_elapsed = raft.election_elapsed.max(raft.election_timeout());
+        }
     }
 
     /// Reports the result of sending a snapshot.

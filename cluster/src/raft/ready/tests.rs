@@ -1,5 +1,7 @@
 //! Tests of the ready loop with three voters.
 
+use causeway_core::ids::NodeId;
+
 use crate::error::Error;
 use crate::raft::sample::group::Group;
 use crate::raft::sample::name;
@@ -15,6 +17,46 @@ fn three_voters_elect_one_leader_and_commit() {
     let refused = group.propose(follower, 2).try_recv().unwrap();
     assert!(matches!(refused, Err(Error::NotLeader { leader: Some(node) }) if node.0 == leader));
     group.assert_equal(&[1, 2, 3]);
+}
+
+/// The two other voters. The first has the shortest election timeout, the second the longest.
+fn followers(group: &mut Group, leader: u64) -> [u64; 2] {
+    let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    for (id, ticks) in followers.into_iter().zip([7, 13]) {
+        group.replica(id).pin_election_timeout(ticks);
+    }
+    followers
+}
+
+#[test]
+fn voters_that_lose_their_connection_to_the_leader_do_not_wait_for_the_election_timeout() {
+    for (is_reported, ticks) in [(true, 1), (false, 5)] {
+        let mut group = Group::new();
+        let leader = group.leader();
+        let followers = followers(&mut group, leader);
+        group.replicas.remove(&leader);
+        if is_reported {
+            followers.into_iter().for_each(|id| group.replica(id).unreachable(NodeId(leader)));
+        }
+        group.tick(ticks);
+        assert_eq!(group.replica(followers[0]).status().ready, is_reported);
+    }
+}
+
+#[test]
+fn a_voter_that_alone_cannot_reach_the_leader_does_not_replace_it() {
+    let mut group = Group::new();
+    let leader = group.leader();
+    let term = group.replica(leader).status().term;
+    for _ in 0..30 {
+        let [first, second] = followers(&mut group, leader);
+        group.replica(first).unreachable(NodeId(leader));
+        group.replica(second).unreachable(NodeId(first));
+        group.replica(leader).unreachable(NodeId(first));
+        group.tick(1);
+    }
+    let status = group.replica(leader).status();
+    assert_eq!((status.role, status.term), (Role::Leader, term));
 }
 
 #[test]
