@@ -46,7 +46,7 @@ pub fn of_broker(
         let settings = ClientSettings { slave_reads: SlaveReads::Never, ..ClientSettings::new(name_servers) };
         let client = Client::new(settings).map_err(|error| error.to_string())?;
         let queue = causeway_rocketmq::Queue { topic: topic.into(), broker: broker.into(), id: queue };
-        let source = SourceQueue { client: client.clone(), queue: queue.clone(), selection: None };
+        let source = SourceQueue::new(client.clone(), queue.clone());
         let number = queue.id;
         Questions { source, sink: TargetQueue { client, queue }, queue: number }.ask(&mut restart).await
     })

@@ -11,6 +11,7 @@ use causeway_rocketmq::{Client, Dispatched, OutgoingBatch, Pull, PullRequest, Se
 use crate::ports::{Bounds, Queue, Read, Sink, Source};
 use crate::request_error::RequestError;
 use crate::rocketmq::selection::Selection;
+use crate::settings::SMALL_READ_BYTES;
 
 /// Converts a queue of a topic to the client's type.
 pub fn queue_of(topic: &str, queue: &QueueId) -> causeway_rocketmq::Queue {
@@ -24,6 +25,15 @@ pub struct SourceQueue {
     pub queue: causeway_rocketmq::Queue,
     /// Filter that the broker applies; none to read all messages.
     pub selection: Option<Selection>,
+    /// Size of a read from a backlog.
+    pub read_bytes: usize,
+}
+
+impl SourceQueue {
+    /// Creates a queue with small reads of all messages.
+    pub fn new(client: Client, queue: causeway_rocketmq::Queue) -> Self {
+        Self { client, queue, selection: None, read_bytes: SMALL_READ_BYTES }
+    }
 }
 
 /// A target queue.
@@ -40,7 +50,7 @@ impl Queue for SourceQueue {
             // Reads without a wait check the actual content of the queue.
             Some(selection) if !wait.is_zero() => selection.read(self, request).await,
             _ => {
-                let (pulled, connection) = self.client.pull_backlog(&self.queue, &request).await?;
+                let (pulled, connection) = self.client.pull_backlog(&self.queue, &request, self.read_bytes).await?;
                 Ok(read_of(pulled, connection))
             }
         }

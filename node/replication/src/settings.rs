@@ -8,6 +8,9 @@ use std::time::Duration;
 /// Most messages that an unmodified broker returns for one pull. A read of more may send several pulls.
 pub(crate) const ONE_PULL: u32 = 32;
 
+/// Size of a read that need not fill a batch: the most that a broker returns for one pull.
+pub(crate) const SMALL_READ_BYTES: usize = 256 * 1024;
+
 /// Maximum number of offsets that are probed one by one to find the end of a hole.
 pub(crate) const MAXIMUM_PROBES: i64 = 4_096;
 
@@ -78,6 +81,14 @@ pub struct ReplicateSettings {
     pub confirmations: u32,
     /// Interval between two observations.
     pub confirmation_wait: Duration,
+}
+
+impl ReplicateSettings {
+    /// Size of a read from a backlog. One that fills a batch saves the wake-ups and sends of smaller ones.
+    #[must_use]
+    pub fn read_bytes(&self) -> usize {
+        self.batch_bytes.min(self.read_ahead_bytes).max(SMALL_READ_BYTES)
+    }
 }
 
 impl Default for ReplicateSettings {

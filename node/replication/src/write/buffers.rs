@@ -12,8 +12,9 @@ use bytes::{Bytes, BytesMut};
 /// Batches up to this many bytes do not use the pool.
 const SMALL: usize = 64 * 1024;
 
-/// Larger buffers are freed, so that a single message of maximum size does not occupy its memory forever.
-const LARGE: usize = 1024 * 1024;
+/// Larger buffers are freed, so that a single message of maximum size does not occupy its memory forever. The
+/// buffer of a full batch of the default size is kept, with its spare room.
+const LARGE: usize = 2 * 1024 * 1024;
 
 /// Maximum number of unused bytes that are kept.
 const KEPT: usize = 4 * 1024 * 1024;
@@ -58,6 +59,7 @@ fn bytes(buffers: &[BytesMut]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::ReplicateSettings;
 
     fn written(buffers: &Buffers, bytes: usize) -> Bytes {
         let mut buffer = buffers.take(bytes);
@@ -74,6 +76,13 @@ mod tests {
         let again = buffers.take(100_000);
         assert_eq!((again.as_ptr(), again.len()), (memory, 0));
         assert!(again.capacity() >= 300_000);
+    }
+
+    #[test]
+    fn the_buffer_of_a_full_batch_is_kept() {
+        let buffers = Buffers::default();
+        buffers.give_back(written(&buffers, ReplicateSettings::default().batch_bytes));
+        assert_eq!(buffers.lock().len(), 1);
     }
 
     #[test]

@@ -244,6 +244,7 @@ impl Iterator for RecordIter {
     }
 }
 
+#[inline]
 fn host(reader: &mut Reader<'_>, is_v6: bool) -> Option<SocketAddr> {
     let ip = if is_v6 { reader.array::<16>()?.into() } else { std::net::IpAddr::from(reader.array::<4>()?) };
     let port = u16::try_from(reader.i32()?).ok()?;

@@ -57,6 +57,6 @@ impl Origins for Registered {
         }
         let (topic, broker) = (Arc::from(place.topic.as_str()), Arc::from(place.queue.broker.as_str()));
         // No broker-side filter: the relay filters more precisely, and has to see every message.
-        Ok(SourceQueue { client, queue: Queue { topic, broker, id: place.queue.queue }, selection: None })
+        Ok(SourceQueue::new(client, Queue { topic, broker, id: place.queue.queue }))
     }
 }

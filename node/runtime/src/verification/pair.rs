@@ -40,7 +40,7 @@ impl Pair {
         // Does not use the clients that copy messages, so that copying never waits for these reads.
         let client = instances.connect(spec.source_route(), Purpose::Lookup).await?;
         let queue = queue_of(&spec.source.topic, &partition.source(id).queue_id());
-        let source = SourceQueue { client, queue, selection: None };
+        let source = SourceQueue::new(client, queue);
         let client = instances.connect(spec.target_route(), Purpose::Lookup).await?;
         let target = TargetQueue { client, queue: queue_of(&spec.target.topic, &partition.target) };
         Ok(Some(Self { source, target, committed, rules, known_from }))

@@ -14,15 +14,12 @@ use crate::error::Error;
 use crate::route::Queue;
 use crate::sessions::Purpose;
 
-/// Size of all pages together, in bytes: the most that a broker returns for one pull.
-const READ_BYTES: usize = 256 * 1024;
-
 /// A larger page may have ended at the broker's limit of 64 KiB from disk. The next one would then have another number
 /// of messages, and all pages behind it would be read in vain.
 const LARGEST_PAGE_BYTES: usize = 48 * 1024;
 
 /// Maximum number of further pages of one read.
-const MOST_PAGES: usize = 15;
+const MOST_PAGES: usize = 31;
 
 /// Maximum number of further pages in flight, for all queues of a client.
 pub(crate) const PAGES_IN_FLIGHT: usize = 64;
@@ -31,17 +28,26 @@ pub(crate) const PAGES_IN_FLIGHT: usize = 64;
 const LEAST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
-    /// Like [`Self::pull_with_connection`], but may return the messages of several pulls, up to the requested number.
-    /// Slaves and proxies get one pull at a time. Only the first pull can cause an error.
-    pub async fn pull_backlog(&self, queue: &Queue, request: &PullRequest) -> Result<(Pull, u64), Error> {
+    /// Like [`Self::pull_with_connection`], but may return the messages of several pulls, up to the requested number or
+    /// until they have about `enough_bytes`. Slaves and proxies get one pull at a time. Only the first pull can cause
+    /// an error.
+    pub async fn pull_backlog(
+        &self,
+        queue: &Queue,
+        request: &PullRequest,
+        enough_bytes: usize,
+    ) -> Result<(Pull, u64), Error> {
         let began = Instant::now();
         let (mut pulled, connection) = self.pull_with_connection(queue, request).await?;
-        let mut pages = further_pages(request, &pulled);
-        pages.truncate(self.inner.further_pages.available_permits());
+        // On a slow line, each page takes as long as the first one. Pages that time out are read in vain.
+        let (each, request_timeout) = (began.elapsed(), self.inner.settings.request_timeout);
+        let in_time = (request_timeout / 2).as_micros().checked_div(each.as_micros());
+        let in_time = in_time.and_then(|pages| usize::try_from(pages).ok()).unwrap_or(usize::MAX);
+        let most = MOST_PAGES.min(in_time).min(self.inner.further_pages.available_permits());
+        let pages = further_pages(request, &pulled, enough_bytes, most);
         if !pages.is_empty() {
-            // On a slow line, each page takes as long as the first one.
-            let expected = began.elapsed().saturating_mul(u32::try_from(pages.len()).unwrap_or(u32::MAX));
-            let timeout = expected.saturating_add(LEAST_TIMEOUT).min(self.inner.settings.request_timeout);
+            let expected = each.saturating_mul(u32::try_from(pages.len()).unwrap_or(u32::MAX));
+            let timeout = expected.saturating_add(LEAST_TIMEOUT).min(request_timeout);
             // Boxed, because every read contains this future.
             Box::pin(self.extend(queue, &mut pulled, connection, &pages, timeout)).await;
         }
@@ -89,8 +95,8 @@ impl Client {
     }
 }
 
-/// Requests for the full pages behind the first one.
-fn further_pages(request: &PullRequest, first: &Pull) -> Vec<PullRequest> {
+/// Requests for at most `most` full pages behind the first one.
+fn further_pages(request: &PullRequest, first: &Pull, enough_bytes: usize, most: usize) -> Vec<PullRequest> {
     let &Pull::Found { ref records, bytes: bytes @ 1..=LARGEST_PAGE_BYTES, next_offset, maximum_offset, .. } = first
     else {
         return Vec::new();
@@ -104,5 +110,5 @@ fn further_pages(request: &PullRequest, first: &Pull) -> Vec<PullRequest> {
     let offsets = (0..).map(|page: i64| next_offset.saturating_add(page.saturating_mul(step)));
     let offsets = offsets.take_while(|offset| offset.saturating_add(step) <= end);
     let pages = offsets.map(|offset| PullRequest { offset, maximum_messages: messages, wait: Duration::ZERO });
-    pages.take(READ_BYTES.div_ceil(bytes).saturating_sub(1).min(MOST_PAGES)).collect()
+    pages.take(enough_bytes.div_ceil(bytes).saturating_sub(1).min(most)).collect()
 }

@@ -24,7 +24,8 @@ pub(super) async fn run(job: PartitionJob, ends: Ends) -> PartitionExit {
     let from = queue_of(&job.spec.source.topic, &job.partition.source(&job.id).queue_id());
     let to = queue_of(&job.spec.target.topic, &job.partition.target);
     let selection = ends.subscription.map(Selection::new);
-    let source = RecreationGuard::new(SourceQueue { client: ends.source, queue: from, selection });
+    let read_bytes = job.settings.read_bytes();
+    let source = RecreationGuard::new(SourceQueue { client: ends.source, queue: from, selection, read_bytes });
     let target = TargetQueue { client: ends.target, queue: to };
     match ends.relayed {
         None => run_between(job, source, target).await,

@@ -32,7 +32,7 @@ pub(super) async fn launch(launch: Launch) -> PartitionExit {
     let queue = queue_of(&stream.source.topic, &partition.source(id).queue_id());
     let reads = Purpose::Source(stream.run.slave_reads);
     match launch.shared.instances.connect(stream.source_route(), reads).await {
-        Ok(client) => copy(launch, RecreationGuard::new(SourceQueue { client, queue, selection: None }), None).await,
+        Ok(client) => copy(launch, RecreationGuard::new(SourceQueue::new(client, queue)), None).await,
         Err(error) => PartitionExit::source_unavailable(error.into()),
     }
 }
