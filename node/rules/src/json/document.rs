@@ -9,6 +9,9 @@ use std::ops::Range;
 
 use super::{Error, Json, Step, parser, scan};
 
+/// Initial capacity for the members of an object.
+const LIKELY_MEMBERS: usize = 8;
+
 #[derive(Debug)]
 pub(crate) struct Document<'t> {
     text: Cow<'t, str>,
@@ -26,7 +29,7 @@ struct Part {
 
 #[derive(Debug)]
 enum Children {
-    /// Sorted by name. Members with one name keep their order, and the last one counts.
+    /// Sorted by [`sort_key`]. Members with one name keep their order, and the last one counts.
     Members(Vec<(Range<usize>, Part)>),
     Elements(Vec<Part>),
 }
@@ -64,9 +67,10 @@ impl Children {
     fn get(&self, text: &str, step: &Step) -> Option<&Part> {
         match (self, step) {
             (Self::Members(members), Step::Member(wanted)) => {
-                let end = members.partition_point(|(name, _)| slice(text, name) <= &**wanted);
+                let wanted = sort_key(wanted, &(0..wanted.len()));
+                let end = members.partition_point(|(name, _)| sort_key(text, name) <= wanted);
                 let (name, part) = members.get(end.checked_sub(1)?)?;
-                (slice(text, name) == &**wanted).then_some(part)
+                (sort_key(text, name) == wanted).then_some(part)
             }
             (Self::Elements(elements), Step::Element(index)) => elements.get(*index),
             (Self::Elements(elements), Step::ElementFromEnd(distance)) => {
@@ -89,13 +93,18 @@ fn split(text: &str, value: &str) -> Option<Children> {
         scan::split(value, |_, element| elements.push(part(element)))?;
         return Some(Children::Elements(elements));
     }
-    let (mut members, mut has_escape) = (Vec::new(), false);
+    let (mut members, mut has_escape) = (Vec::with_capacity(LIKELY_MEMBERS), false);
     scan::split(value, |name, member| {
         has_escape |= name.contains(&b'\\');
         members.push((range(name), part(member)));
     })?;
-    members.sort_by_key(|(name, _)| slice(text, name));
+    members.sort_by_key(|(name, _)| sort_key(text, name));
     (!has_escape).then_some(Children::Members(members))
+}
+
+/// Orders names by their length first, so that most comparisons need not read them.
+fn sort_key<'t>(text: &'t str, name: &Range<usize>) -> (usize, &'t [u8]) {
+    (name.len(), text.as_bytes().get(name.clone()).unwrap_or_default())
 }
 
 fn slice<'t>(text: &'t str, range: &Range<usize>) -> &'t str {
