@@ -250,17 +250,23 @@ impl Sender {
         }
     }
 
-    /// Sends queued spans until the first failure.
+    /// Sends queued spans until the first failure. Those behind a full batch wait for the next one, unless the program
+    /// shuts down.
     fn send_spans(&mut self, timeout: Duration) {
+        let mut is_first = true;
         loop {
             if self.unsent.is_empty() {
                 let mut queue = self.shared.queue();
+                if !is_first && !queue.is_stopping && queue.spans.len() < BATCH {
+                    return;
+                }
                 let next = queue.spans.len().min(BATCH);
                 self.unsent.extend(queue.spans.drain(..next));
             }
             if self.unsent.is_empty() {
                 return;
             }
+            is_first = false;
             let spans = encode_spans(&self.unsent);
             let scopes = vec![ScopeSpans { scope: Some(scope()), spans }];
             let resources = vec![ResourceSpans { resource: Some(self.resource()), scopes }];

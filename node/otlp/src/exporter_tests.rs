@@ -118,6 +118,30 @@ fn spans_arrive_with_all_that_they_say_also_after_a_failure() {
 }
 
 #[test]
+fn a_span_has_nothing_of_the_one_before_it() {
+    let mut all = spans(4);
+    all[0].parent = Some([7; 8]);
+    all[0].own = vec![("id", Value::from("a long text")), ("offset", Value::Number(1)), ("more", Value::Number(2))];
+    (all[1].error, all[1].name, all[1].kind) = (None, "relay".into(), Kind::Internal);
+    all[2].own = vec![("id", Value::from("short"))];
+    all[3].own.clear();
+    let alone: Vec<_> = all.chunks(1).flat_map(encode_spans).collect();
+    assert_eq!(encode_spans(&all), alone);
+}
+
+#[test]
+fn spans_behind_a_full_batch_arrive_too() {
+    let (endpoint, received) = collector(&["200 OK"]);
+    let (exporter, _) = start(&endpoint, None);
+    let next = || read_spans(&received.recv_timeout(TEST_TIMEOUT).unwrap().2).len();
+    exporter.export(spans(2 * BATCH + 5));
+    assert_eq!([next(), next(), next()], [BATCH, BATCH, 5], "after the delay");
+    exporter.export(spans(BATCH + 3));
+    exporter.end(TEST_TIMEOUT);
+    assert_eq!([next(), next()], [BATCH, 3], "at the end");
+}
+
+#[test]
 fn what_is_refused_for_good_is_counted_and_not_sent_again() {
     for statuses in [
         &["400 Bad Request", "200 OK"],

@@ -3,7 +3,7 @@
 //! Written by hand for prost; the field numbers define the protocol. A member of a oneof is an optional field here,
 //! which has the same encoding. Tests compare it with OpenTelemetry's own messages.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use prost::Message as _;
@@ -230,50 +230,62 @@ pub(crate) fn text(key: &str, value: &str) -> KeyValue {
 }
 
 impl From<&Attribute> for KeyValue {
-    fn from((key, value): &Attribute) -> Self {
+    fn from(attribute: &Attribute) -> Self {
+        let mut converted = Self::default();
+        converted.set(attribute);
+        converted
+    }
+}
+
+impl KeyValue {
+    /// Replaces key and value, and reuses their memory.
+    fn set(&mut self, (key, value): &Attribute) {
+        (*key).clone_into(&mut self.key);
+        let AnyValue { text, number } = self.value.get_or_insert_default();
         match value {
-            Value::Text(value) => text(key, value),
-            Value::Number(number) => {
-                Self { key: (*key).to_owned(), value: Some(AnyValue { text: None, number: Some(*number) }) }
+            Value::Text(value) => {
+                value.as_ref().clone_into(text.get_or_insert_default());
+                *number = None;
             }
+            Value::Number(value) => (*text, *number) = (None, Some(*value)),
         }
     }
 }
 
 /// Encodes spans, and the attributes that they share only once: concatenated messages are read as one.
 pub(crate) fn encode_spans(spans: &[Span]) -> Vec<Vec<u8>> {
-    let mut known = HashMap::new();
+    let mut known = BTreeMap::new();
+    let mut wire = WireSpan::default();
     let encode = |span: &Span| {
         let shared: &mut Vec<u8> = known.entry(span.shared.as_ptr()).or_insert_with(|| {
             let attributes = span.shared.iter().map(KeyValue::from).collect();
             WireSpan { attributes, ..WireSpan::default() }.encode_to_vec()
         });
-        [shared.as_slice(), &WireSpan::from(span).encode_to_vec()].concat()
+        wire.set(span);
+        [shared.as_slice(), &wire.encode_to_vec()].concat()
     };
     spans.iter().map(encode).collect()
 }
 
-/// Leaves out the shared attributes.
-impl From<&Span> for WireSpan {
-    fn from(span: &Span) -> Self {
-        let mut attributes: Vec<KeyValue> = span.own.iter().map(KeyValue::from).collect();
-        attributes.extend(span.error.map(|error| text("error.type", error)));
-        Self {
-            trace: span.context.trace.to_vec(),
-            span: span.context.span.to_vec(),
-            parent: span.parent.map(|parent| parent.to_vec()).unwrap_or_default(),
-            name: span.name.to_string(),
-            kind: match span.kind {
-                Kind::Internal => 1,
-                Kind::Client => 3,
-                Kind::Producer => 4,
-                Kind::Consumer => 5,
-            },
-            began: nanoseconds(span.began),
-            ended: nanoseconds(span.ended.max(span.began)),
-            attributes,
-            status: span.error.map(|error| Status { message: error.to_owned(), code: 2 }),
-            flags: u32::from(span.context.flags),
-        }
+impl WireSpan {
+    /// Replaces all fields, and reuses their memory. Leaves out the shared attributes.
+    fn set(&mut self, from: &Span) {
+        let Self { trace, span, parent, name, kind, began, ended, attributes, status, flags } = self;
+        from.context.trace.as_slice().clone_into(trace);
+        from.context.span.as_slice().clone_into(span);
+        from.parent.as_slice().as_flattened().clone_into(parent);
+        from.name.as_ref().clone_into(name);
+        *kind = match from.kind {
+            Kind::Internal => 1,
+            Kind::Client => 3,
+            Kind::Producer => 4,
+            Kind::Consumer => 5,
+        };
+        (*began, *ended) = (nanoseconds(from.began), nanoseconds(from.ended.max(from.began)));
+        attributes.resize_with(from.own.len(), KeyValue::default);
+        attributes.iter_mut().zip(&from.own).for_each(|(attribute, own)| attribute.set(own));
+        attributes.extend(from.error.map(|error| text("error.type", error)));
+        *status = from.error.map(|error| Status { message: error.to_owned(), code: 2 });
+        *flags = u32::from(from.context.flags);
     }
 }
