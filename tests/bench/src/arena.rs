@@ -1,7 +1,7 @@
 //! One Apache broker that is source and target, and the cost of copying a topic there.
 
 use std::path::Path;
-use std::thread::sleep;
+use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -137,6 +137,16 @@ pub(crate) fn arrivals(
         assert!(began.elapsed() < timeout, "{topic} holds {copied} of {messages} after {timeout:?}: {ends:?}");
         sleep(POLL_INTERVAL);
     }
+}
+
+/// Measures two variants at the same time. The machine's noise then affects both alike, which makes the ratio of their
+/// CPU times several times as precise as that of runs in turn.
+pub(crate) fn side_by_side<V: Send, T: Send>(variants: [V; 2], measure: impl Fn(V) -> T + Sync) -> [T; 2] {
+    let measure = &measure;
+    scope(|scope| {
+        let runs = variants.map(|variant| scope.spawn(move || measure(variant)));
+        runs.map(|run| run.join().expect("a variant has failed"))
+    })
 }
 
 /// A stream `bench` from a topic of the instance `source` to one of the instance `target`.

@@ -19,7 +19,7 @@ const ALL: [&str; 10] = [
     "takeover",
     "rules --messages 250000 --rounds 5",
     "connections --rounds 2",
-    "traces --messages 400000 --rounds 9",
+    "traces --messages 400000 --rounds 7",
     "api",
     "console",
     "buses",

@@ -8,7 +8,7 @@ use std::thread::spawn;
 
 use clap::Args;
 
-use super::arena::{Arena, BODY, Cost, SOURCE, stream};
+use super::arena::{Arena, BODY, Cost, SOURCE, side_by_side, stream};
 use super::command::Runs;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::page::{median, missed, processor, section};
@@ -37,7 +37,8 @@ enum Traced {
 }
 
 impl Traced {
-    const ALL: [Self; 4] = [Self::Absent, Self::Off, Self::Hundredth, Self::All];
+    /// Each is compared with [`Self::Off`].
+    const COMPARED: [Self; 3] = [Self::Absent, Self::Hundredth, Self::All];
 
     /// Name on the page.
     fn name(self) -> &'static str {
@@ -100,19 +101,29 @@ struct Run {
     dropped: f64,
 }
 
+/// A run, and the one without traces beside it.
+#[derive(Debug, Clone, Copy)]
+struct Pair {
+    run: Run,
+    off: Run,
+}
+
 pub(super) fn run(options: &Options) -> String {
     let Runs { messages, rounds } = options.runs;
     let arena = Arena::start(false);
     arena.fill_source(messages, Content::Same);
     let endpoint = start_collector();
-    let mut runs: BTreeMap<Traced, Vec<Run>> = BTreeMap::new();
+    let mut runs: BTreeMap<Traced, Vec<Pair>> = BTreeMap::new();
+    let is_given = |traced: &Traced| *traced != Traced::Absent || options.before.is_some();
     for round in 0..rounds {
-        for traced in Traced::ALL.into_iter().filter(|traced| *traced != Traced::Absent || options.before.is_some()) {
-            let settings = traced.settings(&endpoint, options.before.as_ref());
-            let run = copy(&arena, &format!("traced-{traced:?}-{round}").to_lowercase(), &settings, messages);
-            let (cpu, rate) = (run.cost.cpu_per_million, run.cost.rate);
-            eprintln!("round {round}: {:<30} {cpu:7.2} CPU-s/M {rate:9.0} msg/s", traced.name());
-            runs.entry(traced).or_default().push(run);
+        for traced in Traced::COMPARED.into_iter().filter(is_given) {
+            let [run, off] = side_by_side([traced, Traced::Off], |variant| {
+                let settings = variant.settings(&endpoint, options.before.as_ref());
+                copy(&arena, &format!("traced-{traced:?}-{variant:?}-{round}").to_lowercase(), &settings, messages)
+            });
+            let [cpu, off_cpu] = [run, off].map(|run| run.cost.cpu_per_million);
+            eprintln!("round {round}: {:<30} {cpu:7.2} CPU-s/M, off {off_cpu:7.2}", traced.name());
+            runs.entry(traced).or_default().push(Pair { run, off });
         }
     }
     page(&runs, messages)
@@ -129,31 +140,36 @@ fn copy(arena: &Arena, target: &str, settings: &NodeSettings, messages: u64) -> 
     Run { cost, dropped: dropped / (exported + dropped).max(1.0) }
 }
 
-fn page(runs: &BTreeMap<Traced, Vec<Run>>, messages: u64) -> String {
+fn page(runs: &BTreeMap<Traced, Vec<Pair>>, messages: u64) -> String {
     let mut out = section(
         "Traces",
         &format!(
-            "{} messages of {BODY} bytes without a producer's trace; one RocketMQ 5.5.0 broker as source and target ({}). Each \
-             traced message has three spans, sent to a collector that ignores them. Spans are dropped when the queue to the \
-             collector is full.",
+            "{} messages of {BODY} bytes without a producer's trace; one RocketMQ 5.5.0 broker as source and target \
+             ({}). A second node copies at the same time, with traces off. Each traced message has three spans, sent \
+             to a collector that ignores them. Spans are dropped when the queue to the collector is full.",
             grouped(messages),
             processor()
         ),
     );
     let ratio = |traced: Traced| {
-        let pairs = runs[&traced].iter().zip(&runs[&Traced::Off]);
-        median(pairs.map(|(run, off)| run.cost.cpu_per_million / off.cost.cpu_per_million))
+        median(runs[&traced].iter().map(|Pair { run, off }| run.cost.cpu_per_million / off.cost.cpu_per_million))
     };
-    let mut table =
-        Table::new(&["traced", "CPU-seconds per million", "against off", "messages/s", "memory", "dropped spans"]);
-    for (traced, all) in runs {
+    let mut table = Table::new(&[
+        "traced",
+        "CPU-seconds per million",
+        "CPU against off",
+        "messages/s against off",
+        "memory",
+        "dropped spans",
+    ]);
+    for (traced, pairs) in runs {
         table.row(&[
             traced.name().to_owned(),
-            format!("{:.2}", median(all.iter().map(|run| run.cost.cpu_per_million))),
+            format!("{:.2}", median(pairs.iter().map(|pair| pair.run.cost.cpu_per_million))),
             format!("{:.2} x", ratio(*traced)),
-            grouped(median(all.iter().map(|run| run.cost.rate)) as u64),
-            format!("{:.0} MiB", all.iter().map(|run| run.cost.resident_mib).fold(0.0, f64::max)),
-            format!("{:.0} %", median(all.iter().map(|run| run.dropped * 100.0))),
+            format!("{:.2} x", median(pairs.iter().map(|pair| pair.run.cost.rate / pair.off.cost.rate))),
+            format!("{:.0} MiB", pairs.iter().map(|pair| pair.run.cost.resident_mib).fold(0.0, f64::max)),
+            format!("{:.0} %", median(pairs.iter().map(|pair| pair.run.dropped * 100.0))),
         ]);
     }
     out += table.text();

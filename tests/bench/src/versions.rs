@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use clap::Args;
 
-use super::arena::{Arena, BODY, Cost, SOURCE, stream};
+use super::arena::{Arena, BODY, Cost, SOURCE, side_by_side, stream};
 use super::command::Runs;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::page::{median, processor, section};
@@ -41,23 +41,33 @@ pub(super) fn run(options: &Options) -> String {
     for topic in ["wide", "wide-copy"] {
         arena.cluster.admin().create_topic(topic, PARTITIONS);
     }
-    let mut builds = [("other", Some(other), Vec::new()), ("this", None, Vec::new())];
+    let builds = [("other", Some(other)), ("this", None)];
+    let builds = builds.map(|(name, binary)| (name, NodeSettings { binary, ..NodeSettings::default() }));
+    let mut results = [Vec::new(), Vec::new()];
     for round in 0..rounds {
-        // Each goes first in turn.
+        let builds = builds.each_ref().map(|(name, settings)| (format!("{name}-{round}"), settings));
+        let costs = side_by_side(builds.each_ref(), |(name, settings)| copy(&arena, name, settings, messages));
+        // Each is scraped first in turn.
         for index in [round % 2, (round + 1) % 2] {
-            let (name, binary, results) = &mut builds[index];
-            let settings = NodeSettings { binary: binary.clone(), ..NodeSettings::default() };
-            results.push(measure(&arena, &format!("{name}-{round}"), &settings, messages));
+            let ((name, settings), copying) = (&builds[index], costs[index]);
+            let scrape_ms = scrape_ms(&arena, name, settings);
+            let Cost { cpu_per_million, rate, .. } = copying;
+            eprintln!("{name:<10} {cpu_per_million:5.2} CPU-s/M {rate:9.0} msg/s, scrape {scrape_ms:.2} ms");
+            results[index].push(Round { copying, scrape_ms });
         }
     }
-    let [(_, _, other), (_, _, this)] = builds;
+    let [other, this] = results;
     page(&other, &this, messages)
 }
 
-fn measure(arena: &Arena, name: &str, settings: &NodeSettings, messages: u64) -> Round {
+fn copy(arena: &Arena, name: &str, settings: &NodeSettings, messages: u64) -> Cost {
     let mut node = arena.node(name, settings);
-    let copying = arena.copy(&mut node, name, messages, |node| node.create_stream(&stream(SOURCE, name)));
+    let cost = arena.copy(&mut node, name, messages, |node| node.create_stream(&stream(SOURCE, name)));
     node.stop();
+    cost
+}
+
+fn scrape_ms(arena: &Arena, name: &str, settings: &NodeSettings) -> f64 {
     let mut node = arena.node(&format!("{name}-scraped"), settings);
     node.create_stream(&stream("wide", "wide-copy"));
     node.wait_condition("bench", "running", None);
@@ -68,15 +78,13 @@ fn measure(arena: &Arena, name: &str, settings: &NodeSettings, messages: u64) ->
     };
     let scrape_ms = median((0..SCRAPES).map(scrape));
     node.stop();
-    let Cost { cpu_per_million, rate, .. } = copying;
-    eprintln!("{name:<10} {cpu_per_million:5.2} CPU-s/M {rate:9.0} msg/s, scrape {scrape_ms:.2} ms");
-    Round { copying, scrape_ms }
+    scrape_ms
 }
 
 fn page(other: &[Round], this: &[Round], messages: u64) -> String {
     let conditions = format!(
-        "{} messages of {BODY} bytes; one RocketMQ 5.5.0 broker as source and target ({}). The scraped node has \
-         {PARTITIONS} idle partitions.",
+        "{} messages of {BODY} bytes; one RocketMQ 5.5.0 broker as source and target ({}). Both builds copy at \
+         the same time. The scraped node has {PARTITIONS} idle partitions.",
         grouped(messages),
         processor()
     );
