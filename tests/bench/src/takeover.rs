@@ -1,8 +1,8 @@
 //! A node of three dies while messages flow: the time for which its partitions get no copies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::thread::{scope, sleep};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 
@@ -13,6 +13,7 @@ use causeway_tests::measure::page::{median, missed, processor, section};
 use causeway_tests::members::Members;
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::NodeSettings;
+use causeway_tests::soak::failover::stops::Watch;
 
 const SOURCE: &str = "takeover-source";
 const TARGET: &str = "takeover-target";
@@ -25,9 +26,6 @@ const RATE: u64 = 600;
 /// Duration of the traffic before and after a fault.
 const BEFORE: Duration = Duration::from_secs(1);
 const AFTER: Duration = Duration::from_secs(7);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Least possible stop with the default settings: lease, margin for clock drift, and the wait for requests in flight.
 const FLOOR_SECONDS: f64 = 2.0 + 0.4 + 1.8;
@@ -98,53 +96,31 @@ fn measure(arena: &Arena, members: &mut Members, fault: Fault) -> Stops {
         (is_spread && members.owners("bench") == owners).then_some(owners)
     });
     let victim = if fault == Fault::FollowerKilled { (leader + 1) % NODES } else { leader };
-    let own: BTreeSet<u32> =
-        owners.iter().filter(|(_, owner)| **owner == Some(victim)).map(|(queue, _)| queue.queue).collect();
+    let [source, target] = [SOURCE, TARGET].map(|topic| arena.cluster.end_reader(topic, QUEUES));
+    let watch = Watch::start(source, target, owners.keys().map(|queue| (queue.clone(), queue.clone())).collect());
     let messages = RATE * (BEFORE + AFTER).as_secs();
     let load = Load { queues: QUEUES, messages, body: BODY, content: Content::Same, rate: Some(RATE) };
-    let stops = scope(|scope| {
+    scope(|scope| {
         let source = arena.cluster.brokers[0].address();
         scope.spawn(move || load.send(&source, SOURCE));
         sleep(BEFORE);
-        let watching = scope.spawn(|| longest_stops(arena));
+        watch.seen().begin_window();
         match fault {
             Fault::FollowerKilled | Fault::LeaderKilled => members.kill9(victim),
             Fault::LeaderFrozen => members.pause(victim),
         }
-        watching.join().expect("every message is copied")
     });
+    members.wait("a copy of every message", |_| (watch.seen().behind() == 0).then_some(()));
+    let stops = watch.seen().longest();
     match fault {
         Fault::FollowerKilled | Fault::LeaderKilled => members.start(victim),
         Fault::LeaderFrozen => members.resume(victim),
     }
     let longest = |is_own| {
-        let stops = stops.iter().filter(|(queue, _)| own.contains(queue) == is_own);
+        let stops = stops.iter().filter(|(queue, _)| (owners[queue] == Some(victim)) == is_own);
         stops.map(|(_, stop)| stop.as_secs_f64()).fold(0.0, f64::max)
     };
     Stops { own: longest(true), others: longest(false) }
-}
-
-/// Longest time between two changes of each target queue, from now until the traffic is over and copied.
-fn longest_stops(arena: &Arena) -> BTreeMap<u32, Duration> {
-    let [mut source, mut target] = [SOURCE, TARGET].map(|topic| arena.cluster.end_reader(topic, QUEUES));
-    let began = Instant::now();
-    let (mut changes, mut stops) = (BTreeMap::new(), BTreeMap::<u32, Duration>::new());
-    loop {
-        let (ends, now) = (target.read().expect("the target answers"), Instant::now());
-        for ((_, queue), end) in &ends {
-            let (known, since) = changes.entry(*queue).or_insert((*end, began));
-            if known != end {
-                let stop = stops.entry(*queue).or_default();
-                *stop = (now - *since).max(*stop);
-                (*known, *since) = (*end, now);
-            }
-        }
-        if began.elapsed() > AFTER && ends == source.read().expect("the source answers") {
-            return stops;
-        }
-        assert!(began.elapsed() < COPY_TIMEOUT, "the target ends at {ends:?} after {COPY_TIMEOUT:?}");
-        sleep(POLL_INTERVAL);
-    }
 }
 
 fn page(measured: &BTreeMap<Fault, Vec<Stops>>, rounds: usize) -> String {
