@@ -34,10 +34,14 @@ impl Table {
 pub fn heading(title: &str, command: &str, passed: bool) -> String {
     let printed = causeway(&["--version"]).stdout;
     let version = String::from_utf8_lossy(&printed);
-    let build = if cfg!(debug_assertions) { "debug" } else { "release" };
+    let build = match std::env::var_os("CAUSEWAY_BINARY") {
+        Some(_) => "from `CAUSEWAY_BINARY`",
+        None if cfg!(debug_assertions) => "debug build",
+        None => "release build",
+    };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     format!(
-        "# {title}\n\n{}, `{command}`, {} ({build} build), {cores} processor cores. {}\n\n",
+        "# {title}\n\n{}, `{command}`, {} ({build}), {cores} processor cores. {}\n\n",
         today(),
         version.trim(),
         if passed { "**Everything passed.**" } else { "**The run failed.**" }
