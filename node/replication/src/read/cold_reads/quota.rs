@@ -34,6 +34,8 @@ struct State {
     share: (u32, u32),
     /// Bytes per five seconds, for all nodes together.
     limit: Option<u64>,
+    /// True once a query for the limit has ended, with or without an answer.
+    was_asked: bool,
     /// Bytes read since the limit is known, and the number of them that the limit has allowed so far.
     read: f64,
     allowed: f64,
@@ -63,7 +65,8 @@ pub(crate) struct Turn(f64);
 
 impl ColdReadQuota {
     pub(crate) fn new(broker: &str) -> Self {
-        let state = State { share: (1, 1), limit: None, read: 0.0, allowed: 0.0, allowed_at: Instant::now() };
+        let allowed_at = Instant::now();
+        let state = State { share: (1, 1), limit: None, was_asked: false, read: 0.0, allowed: 0.0, allowed_at };
         Self { broker: broker.to_owned(), asked_at: tokio::sync::Mutex::default(), state: Mutex::new(state) }
     }
 
@@ -77,6 +80,11 @@ impl ColdReadQuota {
     #[must_use]
     pub fn bytes(&self) -> Option<u64> {
         self.lock().limit
+    }
+
+    /// Returns true if a query for the limit has ended. Before that, [`Self::bytes`] says nothing.
+    pub(crate) fn was_asked(&self) -> bool {
+        self.lock().was_asked
     }
 
     /// Sets the number of partitions on this node that read from the broker, and the total.
@@ -103,6 +111,7 @@ impl ColdReadQuota {
             Err(_) => tracing::debug!(broker = %self.broker, "it does not tell its limits in time"),
         }
         *asked_at = Some(Instant::now());
+        self.lock().was_asked = true;
     }
 
     /// Sets the limit in bytes per five seconds.

@@ -43,6 +43,8 @@ struct Shared {
 struct State {
     /// True if the last read returned history.
     reads_history: bool,
+    /// True if the last read returned live messages.
+    reads_live: bool,
     /// Time since which it has been reading history without a pause.
     busy_since: Instant,
     /// Bytes of history that were read but not counted yet.
@@ -60,8 +62,8 @@ impl<S: Source> ThrottledSource<S> {
         gauge: Arc<PartitionGauge>,
     ) -> Self {
         let quota = history.quota(instance, broker);
-        let state = Mutex::new(State { reads_history: false, busy_since: Instant::now(), owed: 0, place: None });
-        Self { source, shared: Arc::new(Shared { history, quota, gauge, state }) }
+        let state = State { reads_history: false, reads_live: false, busy_since: Instant::now(), owed: 0, place: None };
+        Self { source, shared: Arc::new(Shared { history, quota, gauge, state: Mutex::new(state) }) }
     }
 
     /// Pauses if the last read returned history.
@@ -92,6 +94,12 @@ impl<S: Source> ThrottledSource<S> {
 }
 
 impl Shared {
+    /// Returns true if the broker's limit may apply to the next read. Bytes count only after the read, so a large one
+    /// could exceed it. The broker is not asked for its limit before a read has returned history.
+    fn may_be_limited(&self) -> bool {
+        self.quota.bytes().is_some() || !(self.lock().reads_live || self.quota.was_asked())
+    }
+
     /// Counts the bytes that were read, once.
     fn place(&self) -> Turn {
         let mut state = self.lock();
@@ -121,7 +129,8 @@ impl Shared {
         let left_out = read.left_out.as_ref().map(|left_out| left_out.last.store_timestamp);
         let stored = left_out.or_else(|| read.records.last().map(|record| record.store_timestamp));
         let is_history = stored.is_some_and(|stored| self.history.is_history(self.gauge.stored_at(stored).0));
-        if stored.is_some() && !is_history {
+        let reads_live = stored.is_some() && !is_history;
+        if reads_live {
             self.history.live_read();
         }
         let bytes = read.left_out.as_ref().map_or(0, |left_out| usize::try_from(left_out.bytes).unwrap_or(usize::MAX));
@@ -129,7 +138,7 @@ impl Shared {
         let mut state = self.lock();
         let busy_since = if state.reads_history { state.busy_since } else { Instant::now() };
         let owed = if is_history { state.owed.saturating_add(bytes) } else { 0 };
-        *state = State { reads_history: is_history, busy_since, owed, place: None };
+        *state = State { reads_history: is_history, reads_live, busy_since, owed, place: None };
     }
 
     /// A poisoned lock is harmless, because no operation can leave the state invalid.
@@ -146,8 +155,7 @@ impl<S: Source> Queue for ThrottledSource<S> {
         self.give_way().await;
         // The source may take as long as without a pause.
         self.shared.gauge.source_asked(wait);
-        // Bytes count only after the read, so a large one could exceed the broker's limit.
-        let at_most = if self.shared.quota.bytes().is_some() { ONE_PULL } else { maximum_messages };
+        let at_most = if self.shared.may_be_limited() { ONE_PULL } else { maximum_messages };
         let read = self.source.read(offset, maximum_messages.min(at_most), wait).await?;
         self.shared.note(&read);
         Ok(read)
@@ -292,9 +300,28 @@ mod tests {
         assert!((1_950..=2_050).contains(&reads_in(&first, time).await), "the broker allows more by now");
         let live = node.source(0);
         assert_eq!(reads_in(&live, Duration::from_secs(1)).await, 100, "no limit for live messages");
-        for (source, asked) in [(&first, ONE_PULL), (&Node::new(50).source(2), 1_024)] {
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_is_one_pull_until_it_is_known_that_no_limit_applies() {
+        for (hours, limit, later) in [(2, Some(1 << 20), ONE_PULL), (2, None, 1_024), (0, Some(1 << 20), 1_024)] {
+            let source = Node::new(50).source(hours);
+            source.source.queue.limit_history(limit);
+            for asked in [ONE_PULL, later, later] {
+                source.read(0, 1_024, ANSWER).await.unwrap();
+                assert_eq!(source.source.queue.asked(), asked, "{hours} hours old, limit {limit:?}");
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn history_is_read_pull_by_pull_while_another_partition_asks_for_the_limit() {
+        let source = Node::new(50).source(2);
+        let mut asking = pin!(source.shared.quota.refresh(std::future::pending));
+        assert!(futures::poll!(&mut asking).is_pending());
+        for _ in 0..2 {
             source.read(0, 1_024, ANSWER).await.unwrap();
-            assert_eq!(source.source.queue.asked(), asked, "several pulls at once could exceed the limit");
+            assert_eq!(source.source.queue.asked(), ONE_PULL);
         }
     }
 
