@@ -170,10 +170,10 @@ fn wrongly_kept_or_granted_leases_are_detected() {
     // Starts with a seed that is known to detect the defect, to save time.
     for (defect, first) in [
         (Defect::LeaseFromArrival, 8),
-        (Defect::LeaseWithoutMargin, 196),
-        (Defect::UnconfirmedLease, 85),
-        (Defect::LeaseWhileTaking, 31),
-        (Defect::LeaseWithoutCatchingUp, 19),
+        (Defect::LeaseWithoutMargin, 243),
+        (Defect::UnconfirmedLease, 98),
+        (Defect::LeaseWhileTaking, 38),
+        (Defect::LeaseWithoutCatchingUp, 68),
     ] {
         assert_eq!(find(defect, true, first).1, "S8");
     }

@@ -130,15 +130,16 @@ fn find(defect: Defect, first: u64) -> String {
 #[test]
 fn every_defect_is_found() {
     // Starts at a seed that is known to reveal the defect, to save time. Any other start works too, but later.
+    // A change of timing moves these seeds, and the search can take ten minutes. `--nocapture` prints the new ones.
     for (defect, first, broken) in [
-        (Defect::NoSettling, 144, ["P2"].as_slice()),
+        (Defect::NoSettling, 205, ["P2"].as_slice()),
         (Defect::NoTailRead, 1, &["P2"]),
         (Defect::OldCheckpoint, 19, &["P5"]),
         (Defect::NoBarrier, 1, &["S2", "S3", "P5"]),
-        (Defect::NoPermit, 121, &["P4"]),
+        (Defect::NoPermit, 131, &["P4"]),
         (Defect::LeaseFromArrival, 11, &["P4"]),
         (Defect::NoReports, 1, &["P6"]),
-        (Defect::NotStrict, 79, &["P2"]),
+        (Defect::NotStrict, 143, &["P2"]),
     ] {
         let violation = find(defect, first);
         assert!(broken.iter().any(|invariant| violation.starts_with(invariant)), "{defect:?}: {violation}");
