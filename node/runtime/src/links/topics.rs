@@ -18,7 +18,7 @@ use causeway_replication::message_types::refused;
 use causeway_replication::namespace;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::topic_name::{Access, DEAD_LETTER_PREFIX, check, is_ordinary};
-use causeway_rocketmq::{Class, Client};
+use causeway_rocketmq::{BrokerInfo, Class, Client};
 
 use crate::connections::{ClientPool, Purpose};
 use crate::links::client_and_masters;
@@ -111,12 +111,20 @@ fn spec_of<'a>(view: &'a State, name: &Name) -> Result<&'a InstanceSpec, Request
 }
 
 /// All topics, the names of brokers and clusters, and the brokers whose master is online.
+///
+/// Name servers list a broker together with its system topics, but in two requests. A broker that leaves or arrives
+/// between them must not make those look like topics of users, so brokers are listed before and after the topics.
 async fn names(client: &Client) -> Result<(Vec<String>, BTreeSet<String>, BTreeSet<String>), causeway_rocketmq::Error> {
+    let before = client.brokers().await?;
     let topics = client.topics().await?;
-    let brokers = client.brokers().await?;
-    let present = brokers.iter().filter(|broker| broker.master.is_some()).map(|broker| broker.name.to_string());
-    let present = present.collect();
-    Ok((topics, brokers.into_iter().flat_map(|broker| [broker.name.to_string(), broker.cluster]).collect(), present))
+    let after = client.brokers().await?;
+    let present = &online(&before) & &online(&after);
+    let own = before.into_iter().chain(after).flat_map(|broker| [broker.name.to_string(), broker.cluster]);
+    Ok((topics, own.collect(), present))
+}
+
+fn online(brokers: &[BrokerInfo]) -> BTreeSet<String> {
+    brokers.iter().filter(|broker| broker.master.is_some()).map(|broker| broker.name.to_string()).collect()
 }
 
 fn select(
@@ -186,8 +194,13 @@ fn delayed(link: &LinkSpec, (source, target): CopyDirection<'_>, topic: &str) ->
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::time::Duration;
+
     use causeway_core::link::{Pattern, Selection, TopicMapping};
     use causeway_core::topic::StartPosition;
+    use causeway_rocketmq::ClientSettings;
+    use causeway_rocketmq::stub::{Fault, Stub, StubOptions};
+    use causeway_rocketmq::wire::code::request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER as LIST_TOPICS;
     use causeway_test_support::replica::{instance, name};
 
     use super::*;
@@ -236,6 +249,25 @@ pub(crate) mod tests {
         ];
         let found = selected(&link(), &instance("qingdao"), &topics);
         assert_eq!(found.iter().map(|found| found.0.as_str()).collect::<Vec<_>>(), ["orders_REPLY_TOPIC", "orders"]);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_leaves_or_arrives_while_topics_are_listed_is_known_by_name_but_not_present() {
+        let stub = Stub::start(StubOptions::default()).await.unwrap();
+        let client = Client::new(ClientSettings::new(vec![stub.address()])).unwrap();
+        let only = |name: &str| vec![(format!("broker-{name}"), format!("cluster-{name}"), stub.address())];
+        stub.store().others = only("a");
+        stub.fault(LIST_TOPICS, Fault::Delay(Duration::from_millis(200)));
+        let change = async {
+            while stub.requests(LIST_TOPICS) == 0 {
+                tokio::task::yield_now().await;
+            }
+            stub.store().others = only("b");
+        };
+        let (listed, ()) = tokio::join!(names(&client), change);
+        let (_, own, present) = listed.unwrap();
+        assert_eq!(Vec::from_iter(own), ["broker-a", "broker-b", "cluster-a", "cluster-b", "stub"]);
+        assert_eq!(Vec::from_iter(present), ["stub"]);
     }
 
     #[test]
