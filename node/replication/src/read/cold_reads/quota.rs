@@ -82,9 +82,10 @@ impl ColdReadQuota {
         self.lock().limit
     }
 
-    /// Returns true if a query for the limit has ended. Before that, [`Self::bytes`] says nothing.
-    pub(crate) fn was_asked(&self) -> bool {
-        self.lock().was_asked
+    /// Returns true if the broker has a limit. None if none is known and no query for it has ended yet.
+    pub(crate) fn is_limited(&self) -> Option<bool> {
+        let State { limit, was_asked, .. } = *self.lock();
+        (was_asked || limit.is_some()).then_some(limit.is_some())
     }
 
     /// Sets the number of partitions on this node that read from the broker, and the total.

@@ -39,12 +39,17 @@ struct Shared {
     state: Mutex<State>,
 }
 
+/// What the last read returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LastRead {
+    Nothing,
+    History,
+    Live,
+}
+
 #[derive(Debug, Clone, Copy)]
 struct State {
-    /// True if the last read returned history.
-    reads_history: bool,
-    /// True if the last read returned live messages.
-    reads_live: bool,
+    last_read: LastRead,
     /// Time since which it has been reading history without a pause.
     busy_since: Instant,
     /// Bytes of history that were read but not counted yet.
@@ -62,15 +67,15 @@ impl<S: Source> ThrottledSource<S> {
         gauge: Arc<PartitionGauge>,
     ) -> Self {
         let quota = history.quota(instance, broker);
-        let state = State { reads_history: false, reads_live: false, busy_since: Instant::now(), owed: 0, place: None };
+        let state = State { last_read: LastRead::Nothing, busy_since: Instant::now(), owed: 0, place: None };
         Self { source, shared: Arc::new(Shared { history, quota, gauge, state: Mutex::new(state) }) }
     }
 
     /// Pauses if the last read returned history.
     async fn give_way(&self) {
         let Shared { history, quota, .. } = &*self.shared;
-        let State { reads_history, busy_since, .. } = *self.shared.lock();
-        if !reads_history {
+        let State { last_read, busy_since, .. } = *self.shared.lock();
+        if last_read != LastRead::History {
             return;
         }
         if let Some(rest) = history.rest_after(busy_since.elapsed()) {
@@ -97,7 +102,7 @@ impl Shared {
     /// Returns true if the broker's limit may apply to the next read. Bytes count only after the read, so a large one
     /// could exceed it. The broker is not asked for its limit before a read has returned history.
     fn may_be_limited(&self) -> bool {
-        self.quota.bytes().is_some() || !(self.lock().reads_live || self.quota.was_asked())
+        self.quota.is_limited().unwrap_or_else(|| self.lock().last_read != LastRead::Live)
     }
 
     /// Counts the bytes that were read, once.
@@ -128,17 +133,20 @@ impl Shared {
     fn note(&self, read: &Read) {
         let left_out = read.left_out.as_ref().map(|left_out| left_out.last.store_timestamp);
         let stored = left_out.or_else(|| read.records.last().map(|record| record.store_timestamp));
-        let is_history = stored.is_some_and(|stored| self.history.is_history(self.gauge.stored_at(stored).0));
-        let reads_live = stored.is_some() && !is_history;
-        if reads_live {
+        let last_read = match stored {
+            None => LastRead::Nothing,
+            Some(stored) if self.history.is_history(self.gauge.stored_at(stored).0) => LastRead::History,
+            Some(_) => LastRead::Live,
+        };
+        if last_read == LastRead::Live {
             self.history.live_read();
         }
         let bytes = read.left_out.as_ref().map_or(0, |left_out| usize::try_from(left_out.bytes).unwrap_or(usize::MAX));
         let bytes = Record::total_len(&read.records).saturating_add(bytes);
         let mut state = self.lock();
-        let busy_since = if state.reads_history { state.busy_since } else { Instant::now() };
-        let owed = if is_history { state.owed.saturating_add(bytes) } else { 0 };
-        *state = State { reads_history: is_history, reads_live, busy_since, owed, place: None };
+        let busy_since = if state.last_read == LastRead::History { state.busy_since } else { Instant::now() };
+        let owed = if last_read == LastRead::History { state.owed.saturating_add(bytes) } else { 0 };
+        *state = State { last_read, busy_since, owed, place: None };
     }
 
     /// A poisoned lock is harmless, because no operation can leave the state invalid.
