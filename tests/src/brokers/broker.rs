@@ -8,6 +8,7 @@ use super::class_archive;
 use super::name_server::CLUSTER_INFO;
 use super::remoting::Remote;
 use super::server_files::{self, BrokerFacts, Shared};
+use super::timer_slack::with_timer_slack;
 use crate::ports::Ports;
 use crate::process::{Process, tail};
 
@@ -206,7 +207,7 @@ impl Broker {
         };
         let command = server_files::broker(&self.shared, &self.home, &facts);
         let title = format!("broker {} {}", self.name, self.id);
-        self.process = Some(Process::start(&title, command, &self.home.join("output.log")));
+        self.process = Some(with_timer_slack(|| Process::start(&title, command, &self.home.join("output.log"))));
     }
 
     /// Waits until the broker answers and every name server lists this address.

@@ -18,6 +18,7 @@ mod remoting;
 mod server_files;
 pub mod settings;
 mod shape;
+mod timer_slack;
 pub mod tls;
 mod users;
 mod version;
