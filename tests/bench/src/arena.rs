@@ -56,11 +56,7 @@ pub(crate) struct Arena {
 impl Arena {
     /// Starts the broker.
     pub(crate) fn start(proxied: bool) -> Self {
-        Self::with(ClusterSettings { proxied, ..ClusterSettings::new(Version::V5_5_0) })
-    }
-
-    /// The same with other settings.
-    pub(crate) fn with(settings: ClusterSettings) -> Self {
+        let settings = ClusterSettings { proxied, ..ClusterSettings::new(Version::V5_5_0) };
         eprintln!("starting Apache RocketMQ {}", settings.version);
         Self { cluster: Cluster::start(settings), folder: tempfile::tempdir().expect("a temporary folder") }
     }

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::arena::{Arena, Cost};
 use super::latency::Latency;
-use causeway_tests::brokers::{ClusterSettings, Version};
 use causeway_tests::events::{Publisher, wait_status};
 use causeway_tests::measure::page::{median, missed, processor, section};
 use causeway_tests::members::succeeded;
@@ -48,9 +47,7 @@ struct Stage {
 
 pub(super) fn run(options: &Options) -> String {
     let Options { events, rounds, bytes } = *options;
-    // Brokers of tests leave out Java's optimising compiler. Here the broker does most of the work, so it has it.
-    let java_options = vec!["-XX:TieredStopAtLevel=4".to_owned()];
-    let arena = Arena::with(ClusterSettings { java_options, ..ClusterSettings::new(Version::V5_5_0) });
+    let arena = Arena::start(false);
     let kafka = Kafka::start(&["out"]);
     let stage =
         Stage { arena, kafka, web: Web::forgetful(|_| Response::new(200, "")), bytes: usize::try_from(bytes).unwrap() };

@@ -8,6 +8,7 @@ use super::class_archive;
 use super::settings::{Acl, ClusterSettings};
 use super::tls::TlsFiles;
 use super::version::{AclGeneration, Version};
+use crate::java::SERVER_COMPILERS;
 
 /// Settings of all servers of a cluster.
 #[derive(Debug)]
@@ -30,10 +31,10 @@ pub(super) struct BrokerFacts<'a> {
     pub(super) lines: &'a str,
 }
 
-/// Small memory, one collector thread and no optimising compiler, because servers live only for seconds.
+/// Options of every server. One collector thread is enough for their small heaps.
 const JVM: [&str; 8] = [
     "-XX:+UseSerialGC",
-    "-XX:TieredStopAtLevel=1",
+    SERVER_COMPILERS,
     "-XX:-UsePerfData",
     "--add-opens=java.base/java.nio=ALL-UNNAMED",
     "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
@@ -66,7 +67,6 @@ pub(super) fn broker(shared: &Shared, home: &Path, facts: &BrokerFacts<'_>) -> C
     fs::write(&configuration, text + facts.lines).unwrap();
     let mut command =
         java(shared, &shared.jars, home, &["-Xms128m", "-Xmx320m", "-Xmn96m", "-XX:MaxDirectMemorySize=512m"]);
-    command.args(&shared.settings.java_options);
     command.args(["org.apache.rocketmq.broker.BrokerStartup", "-c"]).arg(configuration);
     match shared.settings.disk {
         Some(bytes) => on_own_disk(&command, facts.store, bytes),

@@ -97,8 +97,6 @@ pub struct ClusterSettings {
     pub tls: Option<TlsSettings>,
     /// Lines for every `broker.conf`. They override those of the harness.
     pub broker_properties: Vec<(String, String)>,
-    /// Options for every broker's JVM, after those of the harness.
-    pub java_options: Vec<String>,
     /// Size in bytes of a file system for each broker, which [`Broker::fill_disk`] can fill. It is empty after a
     /// restart.
     ///
@@ -126,7 +124,6 @@ impl ClusterSettings {
             acl: None,
             tls: None,
             broker_properties: Vec::new(),
-            java_options: Vec::new(),
             disk: None,
             store: None,
             ip: IpVersion::V4,

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{PASSWORD, Server, USER, text};
 use crate::brokers::kafka_jars;
-use crate::java::{SMALL_JVM, compiled, fed};
+use crate::java::{SERVER_COMPILERS, SMALL_JVM, compiled, fed};
 use crate::python::finished;
 
 const SOURCES: [(&str, &str); 2] = [
@@ -31,7 +31,7 @@ pub struct KafkaRecord {
 fn java(class: &str) -> Command {
     let jars = kafka_jars();
     let mut command = Command::new("java");
-    command.args(SMALL_JVM).arg("-cp");
+    command.args(SMALL_JVM).args([SERVER_COMPILERS, "-cp"]);
     command.arg(format!("{}:{}/*", text(&compiled("kafka-tool", &SOURCES, &jars)), text(&jars))).arg(class);
     command
 }

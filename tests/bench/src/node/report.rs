@@ -95,7 +95,7 @@ fn missed_goals(findings: &Findings) -> String {
     let batches = findings.against_causeway(Contender::BridgeBatches);
     let resident = findings.memory.peak_mib;
     missed(&[
-        ("at most 1.25 x the minimum's CPU", format!("{cpu:.2} x"), cpu <= 1.25),
+        ("at most 1.25 x the minimum's CPU", format!("{cpu:.3} x"), cpu <= 1.25),
         ("at least 0.95 of the minimum's throughput", format!("{rate:.2} x"), rate >= 0.95),
         ("at most 5 x the minimum's CPU with exact born timestamps", format!("{exact:.1} x"), exact <= 5.0),
         ("at least 20 x less CPU than the bridge with single sends", format!("{singles:.0} x"), singles >= 20.0),
