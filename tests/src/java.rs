@@ -40,7 +40,7 @@ pub(crate) const SMALL_JVM: [&str; 5] =
     ["-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
 
 /// Compilers of a server's JVM. In tests, servers live only for seconds, and the optimising compiler does not pay off.
-/// Benchmarks and soaks are release builds and need it: without it, a broker of 5.x takes most of a second for each
+/// Benchmarks and soaks are release builds and need it: a broker of 5.x reads its whole timer wheel for each
 /// `GET_BROKER_RUNTIME_INFO` (`TimerWheel.getAllNum`), and every takeover waits for that.
 pub(crate) const SERVER_COMPILERS: &str =
     if cfg!(debug_assertions) { "-XX:TieredStopAtLevel=1" } else { "-XX:TieredStopAtLevel=4" };

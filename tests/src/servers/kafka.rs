@@ -28,10 +28,12 @@ pub struct KafkaRecord {
     pub id: Option<String>,
 }
 
-fn java(class: &str) -> Command {
+const SERVER_JVM: [&str; 5] = ["-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", SERVER_COMPILERS, "-XX:-UsePerfData"];
+
+fn java(class: &str, options: &[&str]) -> Command {
     let jars = kafka_jars();
     let mut command = Command::new("java");
-    command.args(SMALL_JVM).args([SERVER_COMPILERS, "-cp"]);
+    command.args(options).arg("-cp");
     command.arg(format!("{}:{}/*", text(&compiled("kafka-tool", &SOURCES, &jars)), text(&jars))).arg(class);
     command
 }
@@ -62,7 +64,7 @@ impl Kafka {
             "auto.create.topics.enable=false\nlog.cleaner.dedupe.buffer.size=2097152".to_owned(),
         ];
         fs::write(&settings, properties.join("\n")).unwrap();
-        let mut format = java("kafka.tools.StorageTool");
+        let mut format = java("kafka.tools.StorageTool", &SMALL_JVM);
         format.args(["format", "--cluster-id", "Y2F1c2V3YXktdGVzdHMtMQ", "--config", text(&settings), "--add-scram"]);
         finished(format.arg(format!("SCRAM-SHA-512=[name={USER},password={PASSWORD}]")), "a JDK 17");
         let mut started = Self(server);
@@ -74,7 +76,7 @@ impl Kafka {
     /// Returns when it listens; it serves a moment later.
     pub fn start_again(&mut self) {
         let command = |server: &Server| {
-            let mut command = java("kafka.Kafka");
+            let mut command = java("kafka.Kafka", &SERVER_JVM);
             command.arg(server.path("server.properties"));
             command
         };
@@ -82,7 +84,7 @@ impl Kafka {
     }
 
     fn tool(&self, action: &str) -> Command {
-        let mut command = java("KafkaTool");
+        let mut command = java("KafkaTool", &SMALL_JVM);
         command.args([&self.0.address(), action]);
         command
     }
