@@ -211,7 +211,7 @@ fn page(measured: &[Answers]) -> String {
         table.row(&[
             answers.request.name().to_owned(),
             grouped(answers.streams as u64),
-            grouped(answers.per_second as u64),
+            grouped(answers.per_second.round() as u64),
             milliseconds(answers.median),
             milliseconds(answers.slowest),
             grouped(answers.bytes),

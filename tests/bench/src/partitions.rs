@@ -91,13 +91,14 @@ fn page(outcomes: &[(Plan, Outcome)], restarts: [Duration; 2]) -> String {
             syncs as nodes divided by the interval, whatever the number of partitions.\n";
     let [stopped, killed] = restarts.map(|time| time.as_secs_f64());
     out += &format!(
-        "\n**Restart** of a single node with all partitions, from its start until each has copied a new message: \
-         {stopped:.1} s after a stop, {killed:.1} s after a kill.\n"
+        "\n**Restart** of a single node with all partitions, from its start until the broker has stored a new copy \
+         of each: {stopped:.1} s after a stop, {killed:.1} s after a kill.\n"
     );
     let (memory, syncs) = (first.most(|node| node.peak_mib), first.most(|node| node.syncs));
     out + &missed(&[
         ("at most 256 MiB on each node", format!("{memory:.0} MiB"), memory <= 256.0),
         ("at most 10 disk syncs a second on each node", format!("{syncs:.1}"), syncs <= 10.0),
-        ("all partitions copy 2 s after a restart", format!("{stopped:.1} s"), stopped <= 2.0),
+        ("all partitions copy 2 s after a restart that follows a stop", format!("{stopped:.1} s"), stopped <= 2.0),
+        ("all partitions copy 2 s after a restart that follows a kill", format!("{killed:.1} s"), killed <= 2.0),
     ])
 }

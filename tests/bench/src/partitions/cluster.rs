@@ -4,10 +4,10 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{scope, sleep};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use causeway_tests::brokers::Cluster;
-use causeway_tests::measure::raw::{connect, header, send};
+use causeway_tests::measure::raw::{connect, header, send, store_timestamps};
 use causeway_tests::members::Members;
 use causeway_tests::scenario::node::{NewStream, Node, NodeSettings};
 
@@ -15,6 +15,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Timeout for all partitions to run, and for the last copies.
 const COPY_TIMEOUT: Duration = Duration::from_secs(240);
+
+/// Time after a restart without polls. Each poll is a request for every queue, and would slow the restart down.
+const UNPOLLED: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Plan {
@@ -117,11 +120,20 @@ pub(super) fn measure_restarts(cluster: &Cluster, plan: &Plan, folder: &Path) ->
             node.stop();
         }
         send_to_each(cluster, plan, &streams);
-        let began = Instant::now();
+        let began = SystemTime::now();
         node.start_again();
+        sleep(UNPOLLED);
         wait_copied(cluster, plan, &streams, all * rounds);
-        began.elapsed()
+        last_stored(cluster, plan, &streams, rounds).duration_since(began).expect("copies follow the start")
     })
+}
+
+/// Time at which the broker stored the last copy, when each queue has `copies` of them.
+fn last_stored(cluster: &Cluster, plan: &Plan, streams: &[Names], copies: u64) -> SystemTime {
+    let (broker, copies) = (cluster.brokers[0].address(), usize::try_from(copies).expect("a count"));
+    let queues = streams.iter().flat_map(|names| (0..plan.queues).map(move |queue| (&names.target, queue)));
+    let last = queues.flat_map(|(topic, queue)| store_timestamps(&broker, topic, queue, copies)).max();
+    UNIX_EPOCH + Duration::from_millis(last.expect("there are copies").unsigned_abs())
 }
 
 /// Creates the topics. Every queue gets a message: an empty one counts as read only after many seconds.
