@@ -36,7 +36,7 @@ pub(super) struct Options {
 
 /// Connection to both ends of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Connection {
+pub(super) enum Connection {
     NameServer,
     /// Name server and broker through a SOCKS 5 proxy.
     Socks,
@@ -79,8 +79,8 @@ impl Connection {
     }
 
     /// Starts a node that copies a topic over this connection. The SOCKS proxy has to live as long as the node.
-    fn start(self, arena: &Arena, source: &str, target: &str) -> (Node, Option<Forward>) {
-        let node = Node::start(&arena.folder().join(target), &NodeSettings::default());
+    fn start(self, arena: &Arena, source: &str, target: &str, settings: &NodeSettings) -> (Node, Option<Forward>) {
+        let node = Node::start(&arena.folder().join(target), settings);
         let forward = (self == Self::Socks).then(|| Forward::start(&arena.cluster));
         if let Some(Forward { proxy, .. }) = &forward {
             let path = json!({ "proxy": { "protocol": "socks5", "address": proxy.address() } });
@@ -105,11 +105,10 @@ impl Connection {
     }
 
     /// Copies all messages of the source. The node's start counts as well.
-    fn copy(self, arena: &Arena, round: usize, messages: u64) -> Cost {
-        let target = format!("{self:?}-{round}").to_lowercase();
-        arena.cluster.admin().create_topic(&target, QUEUES);
-        let (mut node, _forward) = self.start(arena, SOURCE, &target);
-        let (seconds, resident_mib) = arena.watch(&mut node, &target, QUEUES, messages);
+    pub(super) fn copy(self, arena: &Arena, target: &str, settings: &NodeSettings, messages: u64) -> Cost {
+        arena.cluster.admin().create_topic(target, QUEUES);
+        let (mut node, _forward) = self.start(arena, SOURCE, target, settings);
+        let (seconds, resident_mib) = arena.watch(&mut node, target, QUEUES, messages);
         let cpu = node.process().cpu_seconds();
         node.stop();
         Cost::new(messages, cpu, seconds, resident_mib)
@@ -121,7 +120,7 @@ impl Connection {
         for topic in [&source, &target] {
             arena.cluster.admin().create_topic(topic, QUEUES);
         }
-        let (mut node, _forward) = self.start(arena, &source, &target);
+        let (mut node, _forward) = self.start(arena, &source, &target, &NodeSettings::default());
         node.wait_condition("bench", "running", None);
         let messages = rate * LATENCY_SECONDS;
         let load = Load { queues: QUEUES, messages, body: BODY, content: Content::Same, rate: Some(rate) };
@@ -179,7 +178,8 @@ pub(super) fn run(options: &Options) -> String {
     let mut java = Vec::new();
     for round in 0..rounds {
         for connection in Connection::ALL {
-            let cost = connection.copy(&arena, round, messages);
+            let target = format!("{connection:?}-{round}").to_lowercase();
+            let cost = connection.copy(&arena, &target, &NodeSettings::default(), messages);
             let (name, cpu, rate) = (connection.name(), cost.cpu_per_million, cost.rate);
             eprintln!("round {round}: {name:<26} {cpu:8.2} CPU-s/M {rate:9.0} msg/s");
             costs.entry(connection).or_default().push(cost);

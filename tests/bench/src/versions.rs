@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use super::arena::{Arena, BODY, Cost, SOURCE, side_by_side, stream};
 use super::command::Runs;
+use super::connections::Connection;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::page::{median, processor, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
-use causeway_tests::scenario::node::NodeSettings;
+use causeway_tests::scenario::node::{NewStream, NodeSettings};
 
 /// Partitions of the node that is scraped.
 const PARTITIONS: u32 = 100;
@@ -25,6 +26,32 @@ pub(super) struct Options {
     /// Binary to compare with, such as that of the last release
     #[arg(long, value_name = "FILE")]
     other: PathBuf,
+    /// Stream that both builds run
+    #[arg(long, value_enum, default_value_t = Stream::Plain)]
+    stream: Stream,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Stream {
+    /// With default settings
+    Plain,
+    /// With exact born timestamps
+    Exact,
+    /// With both ends at the gRPC port of a proxy
+    Grpc,
+}
+
+impl Stream {
+    fn copy(self, arena: &Arena, name: &str, settings: &NodeSettings, messages: u64) -> Cost {
+        if self == Self::Grpc {
+            return Connection::Grpc.copy(arena, name, settings, messages);
+        }
+        let stream = NewStream { exact_born_timestamps: self == Self::Exact, ..stream(SOURCE, name) };
+        let mut node = arena.node(name, settings);
+        let cost = arena.copy(&mut node, name, messages, |node| node.create_stream(&stream));
+        node.stop();
+        cost
+    }
 }
 
 /// Results of one build in one round.
@@ -36,7 +63,7 @@ struct Round {
 pub(super) fn run(options: &Options) -> String {
     let Runs { messages, rounds } = options.runs;
     let other = options.other.canonicalize().unwrap_or_else(|error| panic!("{}: {error}", options.other.display()));
-    let arena = Arena::start(false);
+    let arena = Arena::start(options.stream == Stream::Grpc);
     arena.fill_source(messages, Content::Same);
     for topic in ["wide", "wide-copy"] {
         arena.cluster.admin().create_topic(topic, PARTITIONS);
@@ -46,7 +73,8 @@ pub(super) fn run(options: &Options) -> String {
     let mut results = [Vec::new(), Vec::new()];
     for round in 0..rounds {
         let builds = builds.each_ref().map(|(name, settings)| (format!("{name}-{round}"), settings));
-        let costs = side_by_side(builds.each_ref(), |(name, settings)| copy(&arena, name, settings, messages));
+        let costs =
+            side_by_side(builds.each_ref(), |(name, settings)| options.stream.copy(&arena, name, settings, messages));
         // Each is scraped first in turn.
         for index in [round % 2, (round + 1) % 2] {
             let ((name, settings), copying) = (&builds[index], costs[index]);
@@ -58,13 +86,6 @@ pub(super) fn run(options: &Options) -> String {
     }
     let [other, this] = results;
     page(&other, &this, messages)
-}
-
-fn copy(arena: &Arena, name: &str, settings: &NodeSettings, messages: u64) -> Cost {
-    let mut node = arena.node(name, settings);
-    let cost = arena.copy(&mut node, name, messages, |node| node.create_stream(&stream(SOURCE, name)));
-    node.stop();
-    cost
 }
 
 fn scrape_ms(arena: &Arena, name: &str, settings: &NodeSettings) -> f64 {
