@@ -26,10 +26,14 @@ use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 use tower_service::Service;
 
+use crate::channel::coalescing::CoalescingSocket;
+use crate::channel::codec::UnaryCodec;
 use crate::channel::guarded::{GuardedSocket, LatestPermit};
 use crate::error::{connection_lost, from_status};
 use crate::protocol::SERVICE;
 
+mod coalescing;
+mod codec;
 mod guarded;
 
 /// Maximum size of a protocol message in both directions, in bytes. Proxies accept bodies of 4 MiB by default.
@@ -68,7 +72,8 @@ impl Channel {
         let origin = format!("{scheme}://{address}").parse::<Uri>();
         let origin = origin.map_err(|error| Error::Settings(format!("proxy `{address}`: {error}")))?;
         let (tasks, held, permit) = (Tasks::default(), socket.held(), LatestPermit::default());
-        let socket = GuardedSocket { socket, permit: permit.clone() };
+        // In this order, so that the permit is checked when buffered bytes leave.
+        let socket = CoalescingSocket::new(GuardedSocket { socket, permit: permit.clone() });
         let shaken = Builder::new(tasks.clone())
             .timer(TokioTimer::new())
             .adaptive_window(true)
@@ -112,7 +117,8 @@ impl Channel {
         A: prost::Message + Default + 'static,
     {
         self.within(method, timeout, async |mut grpc, path| {
-            Ok(grpc.unary(timed(request, timeout), path, ProstCodec::<Q, A>::default()).await?.into_inner())
+            let codec = UnaryCodec::<Q, A>::new(request.get_ref());
+            Ok(grpc.unary(timed(request, timeout), path, codec).await?.into_inner())
         })
         .await
     }

@@ -71,10 +71,16 @@ impl Client {
 
     /// Returns the live session or opens a new one.
     pub(crate) async fn session(&self) -> Result<Arc<Session>, Error> {
-        let asked = Instant::now();
-        if let Some(session) = self.usable()? {
-            return Ok(session);
+        match self.usable()? {
+            Some(session) => Ok(session),
+            // The future is large. On the heap, it is not part of every request.
+            None => Box::pin(self.open_session()).await,
         }
+    }
+
+    /// Opens a session, unless another caller does so first.
+    async fn open_session(&self) -> Result<Arc<Session>, Error> {
+        let asked = Instant::now();
         let mut last = self.attempts.lock().await;
         if let Some(session) = self.usable()? {
             return Ok(session);

@@ -13,6 +13,9 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 /// Version of Apache's client whose behaviour this one has. Some servers choose their response by it.
 pub(crate) const CLIENT_VERSION: &str = "5.0.8";
 
+/// Number of headers of a request, with credentials and those that gRPC adds.
+const HEADERS: usize = 12;
+
 /// Identity of a client, constant for its lifetime.
 pub(crate) struct Identity {
     client_id: MetadataValue<Ascii>,
@@ -42,12 +45,13 @@ impl Identity {
     pub(crate) fn put(&self, metadata: &mut MetadataMap, credentials: Option<&Credentials>) -> Result<(), Error> {
         let date_time = date_time(SystemTime::now());
         let request = self.requests.fetch_add(1, Ordering::Relaxed);
+        metadata.reserve(HEADERS);
         metadata.insert("x-mq-client-id", self.client_id.clone());
         metadata.insert("x-mq-namespace", self.namespace.clone());
         metadata.insert("x-mq-language", MetadataValue::from_static("RUST"));
         metadata.insert("x-mq-client-version", MetadataValue::from_static(CLIENT_VERSION));
         metadata.insert("x-mq-protocol", MetadataValue::from_static("v2"));
-        metadata.insert("x-mq-request-id", value(&request.to_string())?);
+        metadata.insert("x-mq-request-id", request.into());
         metadata.insert("x-mq-date-time", value(&date_time)?);
         if let Some(credentials) = credentials {
             let mut authorization = value(&authorization(credentials, &date_time))?;

@@ -114,7 +114,7 @@ impl Producer {
                     outcome
                 }
                 SendOutcome::NotStored(Refusal::Busy(words)) if words.contains(UNKNOWN_TOPIC) => {
-                    SendOutcome::NotStored(self.explain_unknown_topic(&message.topic, words).await)
+                    SendOutcome::NotStored(Box::pin(self.explain_unknown_topic(&message.topic, words)).await)
                 }
                 outcome => outcome,
             },
@@ -155,7 +155,7 @@ impl Producer {
         };
         Message {
             topic: self.client.request_context.resource(&message.topic),
-            properties: message.properties.clone().into_iter().collect(),
+            properties: message.properties.clone(),
             system: Some(system),
             body: message.body.clone(),
         }

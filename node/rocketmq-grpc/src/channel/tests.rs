@@ -1,8 +1,10 @@
 use std::convert::Infallible;
+use std::sync::atomic::AtomicUsize;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use causeway_rocketmq::Network;
 use causeway_rocketmq::dial::DialSettings;
+use futures::future::try_join_all;
 use http::HeaderMap;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
@@ -22,6 +24,8 @@ const SHORT: Duration = Duration::from_millis(300);
 #[derive(Clone, Copy, PartialEq)]
 enum Server {
     Answers,
+    /// Responds with the request.
+    Echoes,
     Closes,
     SaysNothing,
 }
@@ -37,10 +41,11 @@ async fn serve(server: Server) -> (Arc<str>, Arc<Notify>) {
         let service = service_fn(move |request: Request<Incoming>| {
             let (seen, close) = (Arc::clone(&seen), Arc::clone(&close));
             async move {
-                request.into_body().collect().await.unwrap();
+                let asked = request.into_body().collect().await.unwrap().to_bytes();
                 seen.notify_one();
                 match server {
-                    Server::Answers => return Ok::<_, Infallible>(answer()),
+                    Server::Answers => return Ok::<_, Infallible>(response(fine())),
+                    Server::Echoes => return Ok(response(asked)),
                     Server::Closes => close.notify_one(),
                     Server::SaysNothing => {}
                 }
@@ -56,16 +61,21 @@ async fn serve(server: Server) -> (Arc<str>, Arc<Notify>) {
     (address, arrived)
 }
 
-/// One message with a status, and the gRPC status in the trailers.
-fn answer() -> Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>> {
+/// One message with a status.
+fn fine() -> Bytes {
     let status = Some(ReplyStatus { code: 20_000, message: "fine".to_owned() });
     let message = StatusResponse { status }.encode_to_vec();
     let mut bytes = BytesMut::new();
     bytes.put_u8(0);
     bytes.put_u32(u32::try_from(message.len()).unwrap());
     bytes.put_slice(&message);
+    bytes.freeze()
+}
+
+/// A response with the gRPC status in the trailers.
+fn response(bytes: Bytes) -> Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>> {
     let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
-    let frames = [Ok(Frame::data(bytes.freeze())), Ok(Frame::trailers(trailers))];
+    let frames = [Ok(Frame::data(bytes)), Ok(Frame::trailers(trailers))];
     let body = StreamBody::new(futures::stream::iter(frames));
     Response::builder().header("content-type", "application/grpc").body(body).unwrap()
 }
@@ -91,6 +101,44 @@ async fn an_answer_arrives_as_it_was_sent() {
     let (address, _) = serve(Server::Answers).await;
     let answer = ask(&open(&address).await, SHORT * 20).await.unwrap();
     assert_eq!(answer.status.unwrap().message, "fine");
+}
+
+/// Sends requests of these sizes concurrently, and expects each to come back.
+async fn expect_echoes(channel: &Channel, sizes: &[usize]) {
+    let request = |(code, size): (i32, &usize)| ReplyStatus { code, message: "x".repeat(*size) };
+    let requests: Vec<ReplyStatus> = (0..).zip(sizes).map(request).collect();
+    let calls = requests.iter().map(|request| channel.ask("Echo", tonic::Request::new(request.clone()), SHORT * 100));
+    let responses: Vec<ReplyStatus> = try_join_all(calls).await.unwrap();
+    assert!(responses == requests, "a response differs from its request");
+}
+
+#[tokio::test]
+async fn requests_and_responses_of_any_size_arrive_whole() {
+    let (address, _) = serve(Server::Echoes).await;
+    let channel = open(&address).await;
+    let sizes = [0, 250, 1_024, 16_384, 32_768, 70_000, 4 << 20, 1];
+    for size in sizes {
+        expect_echoes(&channel, &[size]).await;
+    }
+    expect_echoes(&channel, &sizes).await;
+}
+
+#[tokio::test]
+async fn concurrent_requests_share_their_writes() {
+    let (address, _) = serve(Server::Echoes).await;
+    let channel = open(&address).await;
+    expect_echoes(&channel, &[1]).await;
+    // The permit is checked before each write and each flush.
+    let checks = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&checks);
+    let permit: Permit = Arc::new(move || {
+        counted.fetch_add(1, Ordering::SeqCst);
+        true
+    });
+    channel.check_permit(&permit).unwrap();
+    expect_echoes(&channel, &[1_024; 64]).await;
+    let checks = checks.load(Ordering::SeqCst);
+    assert!(checks < 64, "{checks} writes and flushes for 64 requests");
 }
 
 #[tokio::test]

@@ -123,7 +123,7 @@ impl ReceivedMessage {
             body,
             tag: system.tag.filter(|tag| !tag.is_empty()),
             keys: system.keys,
-            properties: properties.into_iter().collect(),
+            properties,
             kind: MessageType::of(system.message_type),
             message_group: system.message_group,
             delivery_attempt: system.delivery_attempt.and_then(|count| u32::try_from(count).ok()).unwrap_or(1),

@@ -1,6 +1,6 @@
 //! Sent and received messages.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
@@ -11,8 +11,8 @@ pub(crate) struct Message {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Resource>,
     /// User properties.
-    #[prost(map = "string, string", tag = "2")]
-    pub properties: HashMap<String, String>,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub properties: BTreeMap<String, String>,
     #[prost(message, optional, tag = "3")]
     pub(crate) system: Option<SystemProperties>,
     #[prost(bytes = "bytes", tag = "4")]
