@@ -46,6 +46,15 @@ impl SpanContext {
         (read.trace != [0; 16] && read.span != [0; 8]).then_some(read)
     }
 
+    /// False if no part of the text is a context, because it has no hyphens at the distances of those around the ids.
+    #[must_use]
+    pub fn may_occur_in(text: &[u8]) -> bool {
+        let [first, second, third] = [2, 35, 52].map(|hyphen| text.get(hyphen..).unwrap_or_default());
+        let places = first.iter().zip(second).zip(third);
+        // Without branches, so that the compiler compares many bytes at once.
+        places.fold(false, |found, ((a, b), c)| found | ((*a == b'-') & (*b == b'-') & (*c == b'-')))
+    }
+
     /// True if the trace is sampled.
     #[must_use]
     pub fn is_sampled(&self) -> bool {
@@ -65,7 +74,8 @@ impl SpanContext {
 
 impl fmt::Display for SpanContext {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "00-{}-{}-{:02x}", hex::encode(self.trace), hex::encode(self.span), self.flags)
+        let (trace, span) = (u128::from_be_bytes(self.trace), u64::from_be_bytes(self.span));
+        write!(formatter, "00-{trace:032x}-{span:016x}-{:02x}", self.flags)
     }
 }
 
@@ -82,6 +92,23 @@ mod tests {
         let later = SpanContext::parse(format!("01{}-what-is-to-come", &TEXT[2..]).as_bytes());
         assert_eq!(later, Some(read), "later versions begin as this one does");
         assert!(!SpanContext::parse(TEXT.replace("-01", "-02").as_bytes()).unwrap().is_sampled());
+    }
+
+    #[test]
+    fn leading_zeros_are_written() {
+        let text = "00-00000000000000000000000000000001-0000000000000002-00";
+        assert_eq!(SpanContext::parse(text.as_bytes()).unwrap().to_string(), text);
+    }
+
+    #[test]
+    fn a_context_is_noticed_anywhere_in_a_text() {
+        for (before, after) in (0..70).flat_map(|before| [0, 1, 40].map(|after| (before, after))) {
+            let text = format!("{}{TEXT}{}", "x".repeat(before), "y".repeat(after));
+            assert!(SpanContext::may_occur_in(text.as_bytes()), "{text}");
+        }
+        for other in ["", &TEXT[..52], "cn-hangzhou broker-a 123e4567-e89b-12d3-a456-426614174000 DefaultCluster"] {
+            assert!(!SpanContext::may_occur_in(other.as_bytes()), "{other}");
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 use prost::Message as _;
 
 use crate::collector::{Access, Collector, Failure, Rejected};
-use crate::protocol::{KeyValue, Resource, ResourceSpans, Scope, ScopeSpans, TraceRequest, encode_spans};
+use crate::protocol::{KeyValue, Resource, ResourceSpans, Scope, TraceRequest, encode_spans};
 use crate::{Attribute, Metrics, Span};
 
 /// Maximum number of queued spans, about 4 MiB.
@@ -267,8 +267,7 @@ impl Sender {
                 return;
             }
             is_first = false;
-            let spans = encode_spans(&self.unsent);
-            let scopes = vec![ScopeSpans { scope: Some(scope()), spans }];
+            let scopes = vec![encode_spans(scope(), &self.unsent)];
             let resources = vec![ResourceSpans { resource: Some(self.resource()), scopes }];
             let sent = self.post(Signal::Spans, &TraceRequest { resources }.encode_to_vec(), timeout);
             let all = self.unsent.len();

@@ -8,7 +8,7 @@ use std::thread::spawn;
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::protocol::WireSpan;
+use crate::protocol::{ScopeSpans, WireSpan};
 use crate::{Identifiers, Kind, SpanContext, Value};
 
 /// A received request: path, credential and body.
@@ -90,8 +90,8 @@ fn spans(count: usize) -> Vec<Span> {
 }
 
 fn read_spans(body: &[u8]) -> Vec<WireSpan> {
-    let spans = TraceRequest::decode(body).unwrap().resources.remove(0).scopes.remove(0).spans;
-    spans.iter().map(|span| WireSpan::decode(span.as_slice()).unwrap()).collect()
+    let scope = TraceRequest::decode(body).unwrap().resources.remove(0).scopes.remove(0);
+    ScopeSpans::decode(scope.as_slice()).unwrap().spans
 }
 
 fn sample(figures: &Figures) -> [u64; 3] {
@@ -125,8 +125,9 @@ fn a_span_has_nothing_of_the_one_before_it() {
     (all[1].error, all[1].name, all[1].kind) = (None, "relay".into(), Kind::Internal);
     all[2].own = vec![("id", Value::from("short"))];
     all[3].own.clear();
-    let alone: Vec<_> = all.chunks(1).flat_map(encode_spans).collect();
-    assert_eq!(encode_spans(&all), alone);
+    let sent = |spans: &[Span]| ScopeSpans::decode(encode_spans(scope(), spans).as_slice()).unwrap().spans;
+    let alone: Vec<_> = all.chunks(1).flat_map(sent).collect();
+    assert_eq!((sent(&all), alone.len()), (alone, 4));
 }
 
 #[test]

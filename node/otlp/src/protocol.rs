@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::{Attribute, Kind, Span, Value};
 
@@ -21,18 +22,24 @@ pub(crate) struct TraceRequest {
 pub(crate) struct ResourceSpans {
     #[prost(message, optional, tag = "1")]
     pub(crate) resource: Option<Resource>,
-    #[prost(message, repeated, tag = "2")]
-    pub(crate) scopes: Vec<ScopeSpans>,
+    /// Each an encoded [`ScopeSpans`].
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub(crate) scopes: Vec<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ScopeSpans {
     #[prost(message, optional, tag = "1")]
     pub(crate) scope: Option<Scope>,
-    /// Each an encoded [`WireSpan`].
-    #[prost(bytes = "vec", repeated, tag = "2")]
-    pub(crate) spans: Vec<Vec<u8>>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) spans: Vec<WireSpan>,
 }
+
+/// Field number of [`ScopeSpans::spans`].
+const SPANS_FIELD: u32 = 2;
+
+/// Expected size of an encoded span.
+const SPAN_BYTES: usize = 512;
 
 /// Request to `/v1/metrics`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -252,19 +259,26 @@ impl KeyValue {
     }
 }
 
-/// Encodes spans, and the attributes that they share only once: concatenated messages are read as one.
-pub(crate) fn encode_spans(spans: &[Span]) -> Vec<Vec<u8>> {
+/// Encodes a [`ScopeSpans`] into one buffer, and the attributes that spans share only once: concatenated messages are
+/// read as one.
+pub(crate) fn encode_spans(scope: Scope, spans: &[Span]) -> Vec<u8> {
+    let mut encoded = Vec::with_capacity(spans.len().saturating_mul(SPAN_BYTES));
+    ScopeSpans { scope: Some(scope), spans: Vec::new() }.encode_raw(&mut encoded);
     let mut known = BTreeMap::new();
     let mut wire = WireSpan::default();
-    let encode = |span: &Span| {
+    for span in spans {
         let shared: &mut Vec<u8> = known.entry(span.shared.as_ptr()).or_insert_with(|| {
             let attributes = span.shared.iter().map(KeyValue::from).collect();
             WireSpan { attributes, ..WireSpan::default() }.encode_to_vec()
         });
         wire.set(span);
-        [shared.as_slice(), &wire.encode_to_vec()].concat()
-    };
-    spans.iter().map(encode).collect()
+        let length = shared.len().saturating_add(wire.encoded_len());
+        encode_key(SPANS_FIELD, WireType::LengthDelimited, &mut encoded);
+        encode_varint(u64::try_from(length).unwrap_or(u64::MAX), &mut encoded);
+        encoded.extend_from_slice(shared);
+        wire.encode_raw(&mut encoded);
+    }
+    encoded
 }
 
 impl WireSpan {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use causeway_otlp::{Attribute, Identifiers, Kind, Span, SpanContext, Value};
-use causeway_rocketmq::wire::properties::Mark;
 use causeway_rocketmq::wire::record::Record;
 
 use crate::traces::{Contexts, PARENT_PROPERTY, SYSTEM_PROPERTY, Sampling, Tracer};
@@ -96,8 +95,6 @@ pub struct MessageTracer {
     tracer: Arc<Tracer>,
     sampling: Sampling,
     identifiers: Identifiers,
-    parent: Mark,
-    system: Mark,
     receive: Step,
     process: Step,
     onward: Step,
@@ -125,8 +122,6 @@ impl MessageTracer {
             tracer: Arc::clone(tracer),
             sampling,
             identifiers: tracer.identifiers(),
-            parent: Mark::new(PARENT_PROPERTY),
-            system: Mark::new(SYSTEM_PROPERTY),
             receive: Step::new("receive", Kind::Client, from),
             process: Step::new("process", Kind::Consumer, from),
             onward,
@@ -157,7 +152,7 @@ impl MessageTracer {
         if !is_drawn && self.sampling.continued_per_million == 0 {
             return None;
         }
-        let producer = self.producer(record);
+        let producer = producer_context(record);
         let is_traced = producer.map_or(is_drawn, |producer| {
             producer.is_sampled() && producer.millionth() < self.sampling.continued_per_million
         });
@@ -184,15 +179,6 @@ impl MessageTracer {
             error: None,
         });
         Some(started)
-    }
-
-    /// Trace context set by the producer.
-    fn producer(&self, record: &Record) -> Option<SpanContext> {
-        let read = |mark: &Mark, name: &str| {
-            let property = if mark.occurs_in(&record.properties) { record.property(name) } else { None };
-            property.and_then(SpanContext::parse)
-        };
-        read(&self.parent, PARENT_PROPERTY).or_else(|| read(&self.system, SYSTEM_PROPERTY))
     }
 
     fn next(&mut self, before: SpanContext) -> SpanContext {
@@ -238,6 +224,7 @@ impl MessageTracer {
         error: Option<&'static str>,
     ) {
         let ended = SystemTime::now();
+        self.over.reserve(onward.len());
         for gone in onward {
             let mut own = own(gone.offset, gone.id.as_ref());
             let stored = first.map(|first| first.saturating_add(gone.place));
@@ -271,12 +258,23 @@ impl std::fmt::Debug for MessageTracer {
     }
 }
 
+/// Trace context set by the producer.
+fn producer_context(record: &Record) -> Option<SpanContext> {
+    if !SpanContext::may_occur_in(&record.properties) {
+        return None;
+    }
+    [PARENT_PROPERTY, SYSTEM_PROPERTY].into_iter().find_map(|name| SpanContext::parse(record.property(name)?))
+}
+
 fn started(before: SpanContext, record: &Record) -> Started {
     let id = record.property(MESSAGE_ID).and_then(|id| std::str::from_utf8(id).ok()).map(Value::from);
     Started { before, began: SystemTime::now(), offset: record.queue_offset, id }
 }
 
+/// Attributes of every span, with room for one more.
 fn own(offset: i64, id: Option<&Value>) -> Vec<Attribute> {
-    let id = id.map(|id| ("messaging.message.id", id.clone()));
-    [("causeway.source_offset", Value::Number(offset))].into_iter().chain(id).collect()
+    let mut own = Vec::with_capacity(3);
+    own.push(("causeway.source_offset", Value::Number(offset)));
+    own.extend(id.map(|id| ("messaging.message.id", id.clone())));
+    own
 }

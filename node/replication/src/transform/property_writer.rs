@@ -218,14 +218,15 @@ impl PropertyWriter {
     fn splice_traced(&mut self, record: &Record, own: &[&str], context: SpanContext, out: &mut BytesMut) {
         let context = context.to_string();
         let names = [PARENT_PROPERTY, SYSTEM_PROPERTY];
-        for name in names {
-            if let Some(before) = record.property(name) {
+        let earlier @ [_, system] = names.map(|name| record.property(name));
+        for (name, before) in names.into_iter().zip(earlier) {
+            if let Some(before) = before {
                 self.remembered.add(name.as_bytes(), before);
             }
         }
         properties::splice(&record.properties, &[own, &names].concat(), &mut self.remembered, out);
         add(PARENT_PROPERTY, context.as_bytes(), out);
-        if record.property(SYSTEM_PROPERTY).is_some() {
+        if system.is_some() {
             add(SYSTEM_PROPERTY, context.as_bytes(), out);
         }
     }
