@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use causeway::app::Node;
 use causeway::config::{InstanceConfig, NodeConfig};
+use causeway_api::error::ErrorAnswer;
 use causeway_api::status::{StatusAnswer, StreamStatus};
 use causeway_api::stream::{CreateStream, PlaceSettings};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::topic::StartPosition;
 use serde_json::{Value, json};
+use ureq::Body;
+use ureq::http::Response;
 
 /// Name of the stream, and of the topic at both ends.
 pub(crate) const ORDERS: &str = "orders";
@@ -47,8 +50,8 @@ impl SandboxNode {
         let token = node.first_token().ok_or("the node printed no token: its folder is not new")?;
         let token_file = folder.join("token");
         write_private(&token_file, &token).map_err(|error| format!("the token cannot be written: {error}"))?;
-        let agent = ureq::Agent::config_builder().timeout_global(Some(REQUEST_TIMEOUT)).build().into();
-        let api = Api { agent, address: format!("http://{}", node.address()), token };
+        let agent = ureq::Agent::config_builder().timeout_global(Some(REQUEST_TIMEOUT)).http_status_as_error(false);
+        let api = Api { agent: agent.build().into(), address: format!("http://{}", node.address()), token };
         Ok(Self { node, api, token_file })
     }
 
@@ -87,7 +90,7 @@ impl Api {
         let api = self.clone();
         blocking(move || {
             let post = api.agent.post(format!("{}{path}", api.address)).header("Authorization", api.bearer());
-            post.send_json(&request).map(drop).map_err(|error| format!("POST {path} failed: {error}"))
+            successful(post.send_json(&request)).map(drop).map_err(|error| format!("POST {path} failed: {error}"))
         })
         .await
     }
@@ -98,7 +101,7 @@ impl Api {
         blocking(move || {
             let put = api.agent.put(format!("{}/v1/allow-list", api.address)).header("Authorization", api.bearer());
             let sent = put.header("If-Match", "\"0\"").send_json(json!({ "allow": [address] }));
-            sent.map(drop).map_err(|error| format!("the allow-list was not set: {error}"))
+            successful(sent).map(drop).map_err(|error| format!("the allow-list was not set: {error}"))
         })
         .await
     }
@@ -108,12 +111,8 @@ impl Api {
         let api = self.clone();
         blocking(move || {
             let url = format!("{}/v1/status", api.address);
-            let mut answer = api
-                .agent
-                .get(&url)
-                .header("Authorization", api.bearer())
-                .call()
-                .map_err(|error| format!("the node does not answer: {error}"))?;
+            let sent = api.agent.get(&url).header("Authorization", api.bearer()).call();
+            let mut answer = successful(sent).map_err(|error| format!("the status was not read: {error}"))?;
             let status: StatusAnswer = answer.body_mut().read_json().map_err(|error| error.to_string())?;
             Ok(status.streams.into_iter().find(|stream| stream.name.as_str() == ORDERS))
         })
@@ -125,6 +124,34 @@ impl Api {
     }
 }
 
+/// The response to a successful request, or else the node's error code and message.
+fn successful(sent: Result<Response<Body>, ureq::Error>) -> Result<Response<Body>, String> {
+    let mut response = sent.map_err(|error| error.to_string())?;
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    Err(match response.body_mut().read_json() {
+        Ok(ErrorAnswer { error, .. }) => format!("{}: {}", error.code, error.message),
+        Err(_) => response.status().to_string(),
+    })
+}
+
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_request_reports_the_code_and_message_of_the_node() {
+        let error = |body: &str| {
+            let response = Response::builder().status(502).body(Body::builder().data(body)).unwrap();
+            successful(Ok(response)).unwrap_err()
+        };
+        let body = r#"{"error":{"code":"CWY-0303","message":"topic t has no route","help":"/errors/CWY-0303"}}"#;
+        assert_eq!(error(body), "CWY-0303: topic t has no route");
+        assert_eq!(error("<html>"), "502 Bad Gateway");
+    }
 }
