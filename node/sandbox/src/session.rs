@@ -55,32 +55,52 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<Report, String> {
 async fn session(arguments: &Arguments, stopped: watch::Receiver<bool>) -> Result<Report, String> {
     // Dropped last, because everything else has files there.
     let (folder, _temporary) = folder(arguments.keep.as_deref())?;
-    let print = |text: &str| {
-        if !arguments.json {
-            println!("{text}");
-        }
-    };
-    print("starting two RocketMQ regions ...");
+    print(arguments, "starting two RocketMQ regions ...");
+    // Regions are stopped after errors too: the tasks of a broker that is only dropped panic.
     let source = Region::start(SOURCE, &folder.join(SOURCE)).await.map_err(|error| error.to_string())?;
-    let target = Region::start(TARGET, &folder.join(TARGET)).await.map_err(|error| error.to_string())?;
-    let source_client = client(&source)?;
-    let queues = create_topic(&source_client, arguments.queues).await?;
-    print("starting a Causeway node ...");
-    let regions = [(SOURCE, source.name_server), (TARGET, target.name_server)];
-    let node = SandboxNode::start(&folder, arguments.port, regions).await?;
-    node.api().create_stream(SOURCE, TARGET).await?;
-    let events = crate::bus::start(&node.api(), SOURCE).await?;
-    let screen = (!arguments.json).then(|| Screen::open(header(arguments, &node, [&source, &target])));
-    let flow = Flow::start(arguments, node.api(), screen, &target, source_client, queues, events).await;
-    let report = match flow {
-        Ok(flow) => flow.run(arguments.duration, target, stopped).await,
-        Err(reason) => Err(reason),
+    let report = match Region::start(TARGET, &folder.join(TARGET)).await {
+        Ok(mut target) => {
+            let report = run_node(arguments, &folder, &source, &mut target, stopped).await;
+            target.stop().await;
+            report
+        }
+        Err(error) => Err(error.to_string()),
     };
-    let node_stopped = node.stop().await;
     source.stop().await;
+    report
+}
+
+/// Starts a node between the regions, sends the traffic, and stops the node.
+async fn run_node(
+    arguments: &Arguments,
+    folder: &Path,
+    source: &Region,
+    target: &mut Region,
+    stopped: watch::Receiver<bool>,
+) -> Result<Report, String> {
+    let source_client = client(source)?;
+    let queues = create_topic(&source_client, arguments.queues).await?;
+    print(arguments, "starting a Causeway node ...");
+    let regions = [(SOURCE, source.name_server), (TARGET, target.name_server)];
+    let node = SandboxNode::start(folder, arguments.port, regions).await?;
+    let traffic = async {
+        node.api().create_stream(SOURCE, TARGET).await?;
+        let events = crate::bus::start(&node.api(), SOURCE).await?;
+        let screen = (!arguments.json).then(|| Screen::open(header(arguments, &node, [source, target])));
+        let flow = Flow::start(arguments, node.api(), screen, target, source_client, queues, events).await?;
+        flow.run(arguments.duration, target, stopped).await
+    };
+    let report = traffic.await;
+    let node_stopped = node.stop().await;
     let report = report?;
     node_stopped?;
     Ok(report)
+}
+
+fn print(arguments: &Arguments, text: &str) {
+    if !arguments.json {
+        println!("{text}");
+    }
 }
 
 fn header(arguments: &Arguments, node: &SandboxNode, regions: [&Region; 2]) -> Header {
@@ -181,7 +201,7 @@ impl Flow {
     async fn run(
         mut self,
         duration: Option<Duration>,
-        mut target: Region,
+        target: &mut Region,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<Report, String> {
         let started = Instant::now();
@@ -197,7 +217,7 @@ impl Flow {
                 // The sender lives as long as the run; an error would end the traffic too.
                 _ = stopped.wait_for(|stopped| *stopped) => break,
                 Some(()) = keys.recv() => {
-                    note = toggle(&mut target, &mut target_restarts).await?;
+                    note = toggle(target, &mut target_restarts).await?;
                 }
             }
             self.draw(&note).await;
@@ -205,9 +225,7 @@ impl Flow {
         let seconds = started.elapsed().as_secs_f64();
         target.start_broker().await.map_err(|error| error.to_string())?;
         let webhook_events = self.events.load(Ordering::Relaxed);
-        let verdict = self.finish().await;
-        target.stop().await;
-        let (verdict, sent) = verdict?;
+        let (verdict, sent) = self.finish().await?;
         Ok(Report {
             ok: verdict.is_clean() && verdict.verified == sent,
             seconds,
@@ -282,4 +300,44 @@ fn keys() -> mpsc::Receiver<()> {
         drop(pressed);
     });
     keys
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Poll;
+
+    use tokio::net::{TcpListener, TcpSocket, TcpStream};
+
+    use super::*;
+
+    async fn forward(listener: TcpListener, to: std::net::SocketAddr) {
+        while let Ok((mut incoming, _)) = listener.accept().await {
+            let mut outgoing = TcpStream::connect(to).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut incoming, &mut outgoing).await });
+        }
+    }
+
+    /// A broker checks its name server, listens, and then registers. On one thread, the test can act in between.
+    #[tokio::test]
+    async fn a_new_topic_has_a_route_although_the_first_check_of_the_name_server_failed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut region = Region::start(SOURCE, folder.path()).await.unwrap();
+        let (client, name_server, broker) = (client(&region).unwrap(), region.name_server, region.broker);
+        region.stop_broker().await;
+        let refusing = TcpSocket::new_v4().unwrap();
+        refusing.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        region.name_server = refusing.local_addr().unwrap();
+        let accept_later = async {
+            // Polled whenever the start of the broker is.
+            let listens = || std::net::TcpStream::connect(broker).map_or(Poll::Pending, Poll::Ready);
+            std::future::poll_fn(|_| listens()).await;
+            Ok(tokio::spawn(forward(refusing.listen(16).unwrap(), name_server)))
+        };
+        tokio::try_join!(biased; region.start_broker(), accept_later).unwrap();
+
+        client.create_topic(ORDERS, &TopicSettings::with_queues(2)).await.unwrap();
+        let route = client.refresh_route(ORDERS).await;
+        region.stop().await;
+        assert_eq!(route.unwrap().writable_queues().len(), 2);
+    }
 }

@@ -131,6 +131,9 @@ impl Region {
             listen_port: port,
             store_path_root_dir: store.clone().into(),
             namesrv_addr: Some(self.name_server.to_string().into()),
+            // Such a registration goes only to name servers that passed the broker's last check. The first check can
+            // fail while the broker starts, and the next one is 30 s later.
+            enable_single_topic_register: false,
             ..BrokerConfig::default()
         };
         broker.broker_identity.broker_name = format!("{}-a", self.name).into();
@@ -140,6 +143,7 @@ impl Region {
         let store = MessageStoreConfig {
             store_path_root_dir: store.into(),
             mapped_file_size_commit_log: COMMIT_LOG_FILE_BYTES,
+            ha_listen_address: Ipv4Addr::LOCALHOST.into(),
             ha_listen_port: usize::from(self.broker.port()) + 1,
             ..MessageStoreConfig::default()
         };
@@ -244,12 +248,26 @@ mod tests {
         let mut region = Region::start("hangzhou", folder.path()).await.expect("the region starts");
         let port = region.broker.port();
         region.stop_broker().await;
-        let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
-        region.broker.set_port(taken.local_addr().expect("its address").port());
+        region.broker.set_port(free_broker_port().expect("a port with free neighbours"));
+        let taken = TcpListener::bind(region.broker).expect("the port is free");
         let error = region.start_broker().await.expect_err("the port is taken").to_string();
         assert!(error.contains("Listener") && error.contains("in use"), "{error}");
+        drop(taken);
         region.broker.set_port(port);
         region.start_broker().await.expect("the broker starts on its files");
+        region.stop().await;
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test(flavor = "multi_thread")]
+    async fn servers_listen_on_one_loopback_address() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let region = Region::start("hangzhou", folder.path()).await.expect("the region starts");
+        let broker = region.broker.port();
+        for port in [region.name_server.port(), broker - 2, broker, broker + 1] {
+            let is_taken = |host| TcpListener::bind((Ipv4Addr::new(127, 0, 0, host), port)).is_err();
+            assert!(is_taken(1) && !is_taken(2), "port {port}, with the broker on {broker}");
+        }
         region.stop().await;
     }
 }
