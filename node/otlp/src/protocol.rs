@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::{Attribute, Kind, Span, Value};
 
@@ -35,8 +34,8 @@ pub(crate) struct ScopeSpans {
     pub(crate) spans: Vec<WireSpan>,
 }
 
-/// Field number of [`ScopeSpans::spans`].
-const SPANS_FIELD: u32 = 2;
+/// Key of [`ScopeSpans::spans`]: field number 2, and the wire type of values with a length.
+const SPANS_KEY: u8 = (2 << 3) | 2;
 
 /// Expected size of an encoded span.
 const SPAN_BYTES: usize = 512;
@@ -262,21 +261,22 @@ impl KeyValue {
 /// Encodes a [`ScopeSpans`] into one buffer, and the attributes that spans share only once: concatenated messages are
 /// read as one.
 pub(crate) fn encode_spans(scope: Scope, spans: &[Span]) -> Vec<u8> {
-    let mut encoded = Vec::with_capacity(spans.len().saturating_mul(SPAN_BYTES));
-    ScopeSpans { scope: Some(scope), spans: Vec::new() }.encode_raw(&mut encoded);
+    let mut encoded = ScopeSpans { scope: Some(scope), spans: Vec::new() }.encode_to_vec();
+    encoded.reserve(spans.len().saturating_mul(SPAN_BYTES));
     let mut known = BTreeMap::new();
-    let mut wire = WireSpan::default();
+    let (mut wire, mut own) = (WireSpan::default(), Vec::new());
     for span in spans {
         let shared: &mut Vec<u8> = known.entry(span.shared.as_ptr()).or_insert_with(|| {
             let attributes = span.shared.iter().map(KeyValue::from).collect();
             WireSpan { attributes, ..WireSpan::default() }.encode_to_vec()
         });
         wire.set(span);
-        let length = shared.len().saturating_add(wire.encoded_len());
-        encode_key(SPANS_FIELD, WireType::LengthDelimited, &mut encoded);
-        encode_varint(u64::try_from(length).unwrap_or(u64::MAX), &mut encoded);
+        // Encoding fails only if the buffer is full, and vectors grow.
+        let _ = wire.encode(&mut own);
+        encoded.push(SPANS_KEY);
+        let _ = prost::encode_length_delimiter(shared.len().saturating_add(own.len()), &mut encoded);
         encoded.extend_from_slice(shared);
-        wire.encode_raw(&mut encoded);
+        encoded.append(&mut own);
     }
     encoded
 }
