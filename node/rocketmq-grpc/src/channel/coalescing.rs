@@ -1,6 +1,6 @@
 //! A socket that writes concurrent requests with one system call.
 //!
-//! The HTTP/2 library flushes after each request body of 256 bytes or more (`h2::codec::framed_write`), and also
+//! The HTTP/2 library flushes after each request body of 1,024 bytes or more (`h2::codec::framed_write`), and also
 //! whenever its task is polled. So a flush that follows a write only wakes that task, and the next flush sends
 //! everything. No timer is involved: a request that is alone leaves at once.
 
