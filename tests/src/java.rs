@@ -35,9 +35,13 @@ const SOURCES: [(&str, &str); 15] = [
     ("Usage.java", include_str!("../java/Usage.java")),
 ];
 
+/// Options for a JVM with a small heap.
+pub(crate) const fn small_jvm(compilers: &'static str) -> [&'static str; 5] {
+    ["-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", compilers, "-XX:-UsePerfData"]
+}
+
 /// Options for programs that run for seconds.
-pub(crate) const SMALL_JVM: [&str; 5] =
-    ["-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
+pub(crate) const SMALL_JVM: [&str; 5] = small_jvm("-XX:TieredStopAtLevel=1");
 
 /// Compilers of a server's JVM. In tests, servers live only for seconds, and the optimising compiler does not pay off.
 /// Benchmarks and soaks are release builds and need it: a broker of 5.x reads its whole timer wheel for each

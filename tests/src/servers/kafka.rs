@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{PASSWORD, Server, USER, text};
 use crate::brokers::kafka_jars;
-use crate::java::{SERVER_COMPILERS, SMALL_JVM, compiled, fed};
+use crate::java::{SERVER_COMPILERS, SMALL_JVM, compiled, fed, small_jvm};
 use crate::python::finished;
 
 const SOURCES: [(&str, &str); 2] = [
@@ -27,8 +27,6 @@ pub struct KafkaRecord {
     /// The header with the id of its event.
     pub id: Option<String>,
 }
-
-const SERVER_JVM: [&str; 5] = ["-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", SERVER_COMPILERS, "-XX:-UsePerfData"];
 
 fn java(class: &str, options: &[&str]) -> Command {
     let jars = kafka_jars();
@@ -76,7 +74,7 @@ impl Kafka {
     /// Returns when it listens; it serves a moment later.
     pub fn start_again(&mut self) {
         let command = |server: &Server| {
-            let mut command = java("kafka.Kafka", &SERVER_JVM);
+            let mut command = java("kafka.Kafka", &small_jvm(SERVER_COMPILERS));
             command.arg(server.path("server.properties"));
             command
         };
