@@ -38,7 +38,7 @@ const SUBJECTS = {
   consumers: t("Consumer groups"),
   delayed: t("Delayed messages"),
   decision: t("Nodes"),
-  rehearsal: t("Drill"),
+  rehearsal: t("Rehearsal"),
   objective: t("Objective"),
   rule: t("Failover rule"),
 };
