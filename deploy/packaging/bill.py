@@ -31,7 +31,7 @@ def component(kind, name, version, licence, checksum=None):
 
 locked = tomllib.loads(Path(source, "Cargo.lock").read_text())["package"]
 checksums = {(crate["name"], crate["version"]): crate.get("checksum") for crate in locked}
-selection = ["--package", "causeway", "--features", "connectors", "--target", target, "--edges", "normal,no-proc-macro"]
+selection = ["--package", "causeway", "--target", target, "--edges", "normal,no-proc-macro"]
 tree = output("cargo", "tree", "--locked", "--color", "never", *selection, "--prefix", "depth", "--format", " {p}|{l}|")
 components, needs, path = {}, {}, []
 for line in tree.splitlines():

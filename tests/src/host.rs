@@ -91,28 +91,3 @@ fn ip(arguments: &[&str]) {
     let output = output.unwrap_or_else(|error| panic!("cannot start `ip`: {error}. Install iproute2."));
     assert!(output.status.success(), "ip {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
-
-#[cfg(test)]
-mod tests {
-    use std::net::{SocketAddr, TcpListener, TcpStream};
-
-    use super::*;
-
-    const LEFT: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 2);
-    const MIDDLE: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 1);
-
-    #[test]
-    fn a_host_reaches_its_neighbour_and_nothing_else() {
-        let folder = tempfile::tempdir().unwrap();
-        let [left, middle, right] = ["left", "middle", "right"].map(|name| Host::start(name, folder.path()));
-        left.wire(LEFT, &middle, MIDDLE);
-        middle.wire(Ipv4Addr::new(10, 2, 0, 1), &right, Ipv4Addr::new(10, 2, 0, 2));
-        let server = left.run(|| TcpListener::bind((LEFT, 0)).unwrap());
-        let address = server.local_addr().unwrap();
-        let reaches = |host: &Host, address: SocketAddr| {
-            host.run(|| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
-        };
-        assert!(reaches(&left, address) && reaches(&middle, address));
-        assert!(!reaches(&right, address));
-    }
-}

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::brokers::{Access, cache, client_jars, once};
 use crate::checker::hex_digest;
-use crate::ports::Ports;
+use crate::ports::{Ports, shared_folder};
 use crate::process::Process;
 
 const SOURCES: [(&str, &str); 15] = [
@@ -256,8 +256,7 @@ fn command(name: &str, access: &Access, options: &[&str]) -> Command {
 
 /// The caller adds the name of a program, after other options for the JVM.
 fn java(options: &[&str], jar: &Path) -> Command {
-    let home = std::env::temp_dir().join("causeway-test-java");
-    fs::create_dir_all(&home).unwrap();
+    let home = shared_folder("java");
     let mut command = Command::new("java");
     command.args(options).args(["-Xlog:cds*=off", "-Drocketmq.client.logLevel=WARN"]);
     command.arg(format!("-Duser.home={}", home.display()));

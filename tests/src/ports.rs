@@ -1,10 +1,12 @@
-//! Ports for servers under test, reserved across all test processes of this machine.
+//! Ports for servers under test, reserved across all test processes of a user.
 //!
 //! A broker listens on three related ports and uses them again after a restart, so "bind port 0" does not work. A lock
 //! on a file reserves a block for as long as the value lives. The blocks are below the range for outgoing connections.
 
 use std::fs::{File, OpenOptions, create_dir_all};
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::path::PathBuf;
 
 const FIRST: u16 = 20_000;
 const BLOCK: u16 = 4;
@@ -20,8 +22,7 @@ pub struct Ports {
 impl Ports {
     /// Reserves the next free block.
     pub fn reserve() -> Self {
-        let folder = std::env::temp_dir().join("causeway-test-ports");
-        create_dir_all(&folder).unwrap_or_else(|error| panic!("cannot create {}: {error}", folder.display()));
+        let folder = shared_folder("ports");
         // Processes start at different blocks, so that they rarely try the same one.
         let start = u16::try_from(u64::from(std::process::id()) * 37 % u64::from(BLOCKS)).unwrap();
         for step in 0..BLOCKS {
@@ -43,10 +44,18 @@ impl Ports {
     }
 }
 
+/// Temporary folder that all test processes of this user share. Another user could not write to it.
+pub(crate) fn shared_folder(name: &str) -> PathBuf {
+    let folder = std::env::temp_dir().join(format!("causeway-test-{name}-{}", rustix::process::getuid().as_raw()));
+    create_dir_all(&folder).unwrap_or_else(|error| panic!("cannot create {}: {error}", folder.display()));
+    folder
+}
+
 fn free(base: u16) -> bool {
     (base..base + BLOCK).all(|port| {
+        // Other errors come from a machine without IPv6.
         TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok()
-            && TcpListener::bind((Ipv6Addr::LOCALHOST, port)).is_ok()
+            && !TcpListener::bind((Ipv6Addr::LOCALHOST, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
     })
 }
 

@@ -19,8 +19,6 @@ mod condition;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 #[cfg(test)]
-mod cost_tests;
-#[cfg(test)]
 mod crash_tests;
 pub mod exit;
 #[cfg(test)]

@@ -59,6 +59,9 @@ impl Protocol for Mysql {
     async fn connect(&self) -> Result<Session, Outcome> {
         let Login { address, database, user, password } = &self.login;
         let checked: Vec<IpAddr> = self.guard.resolve(address).await?.iter().map(SocketAddr::ip).collect();
+        // The library takes the process's default, and panics without one if the build has two providers. This fails
+        // only when there is a default already.
+        let _ = rustls::crypto::ring::default_provider().install_default();
         let options = OptsBuilder::default()
             .ip_or_hostname(&address.host)
             .tcp_port(address.port)

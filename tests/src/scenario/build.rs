@@ -55,9 +55,9 @@ fn build(name: &str, features: &[&str]) -> PathBuf {
     // Features as in earlier builds: for a release, or for `cargo test --workspace`. The latter include the features of
     // dev-dependencies, which cargo adds only when it builds a test as well; any test will do.
     let (profile, scope) = if profile == "debug" {
-        ("test", &["--workspace", "--test", "architecture"][..])
+        ("test", &["--workspace", "--test", "local"][..])
     } else {
-        (profile, &["--package", "causeway", "--features", "connectors"][..])
+        (profile, &["--package", "causeway"][..])
     };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
@@ -133,7 +133,6 @@ mod tests {
         assert!(current());
         for foreign in [
             "node/sandbox/src/main.rs",
-            "node/sandbox/reqwest/src/lib.rs",
             "node/rocketmq/tests/new.rs",
             "tests/src/lib.rs",
             "node/src/.main.rs",

@@ -1,0 +1,31 @@
+//! Files that released builds printed and stored. `tests/released/README.md` says how they were made.
+
+use std::collections::BTreeSet;
+
+use crate::repository::read;
+
+/// A file of a released build.
+pub fn released(name: &str) -> String {
+    read(&format!("tests/released/{name}"))
+}
+
+/// A series without its value, labels in the order of their names.
+fn series(line: &str) -> Option<String> {
+    let (series, _) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
+    let (name, labels) = series.split_once('{')?;
+    let mut labels: Vec<&str> = labels.trim_end_matches('}').split(',').collect();
+    labels.sort_unstable();
+    Some(format!("{name}{{{}}}", labels.join(",")))
+}
+
+/// Series of the released build that a scrape lacks, when both nodes did the same.
+pub fn missing_series(scrape: &str) -> Vec<String> {
+    let now: BTreeSet<String> = scrape.lines().filter_map(series).collect();
+    let types: BTreeSet<&str> = scrape.lines().filter(|line| line.starts_with("# TYPE ")).collect();
+    let before = released("scrape.txt");
+    let is_missing = |line: &&str| match series(line) {
+        Some(series) => !now.contains(&series),
+        None => line.starts_with("# TYPE ") && !types.contains(line),
+    };
+    before.lines().filter(is_missing).map(str::to_owned).collect()
+}

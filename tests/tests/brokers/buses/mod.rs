@@ -1,0 +1,26 @@
+//! Event buses on real brokers: the ways onto a bus, retries and dead letters.
+
+mod delivery;
+mod sources;
+
+use causeway_tests::shop::Shop;
+use causeway_tests::steps;
+
+#[test]
+fn events_come_in_and_are_delivered_as_promised() {
+    steps::run(
+        &mut Shop::start(),
+        &[
+            ("CloudEvents", sources::cloud_events),
+            ("RocketMQ", sources::rocketmq),
+            ("webhook and schedule", sources::webhook_and_schedule),
+            ("retries and dead letters", delivery::retries_then_a_dead_letter),
+            ("stop and decide", delivery::stop_and_decide),
+            ("disable and replay", delivery::disable_and_replay),
+            ("allow-list", delivery::allow_list),
+            ("outage", delivery::outage_of_the_broker),
+            ("files", delivery::files),
+            ("restore", delivery::restore),
+        ],
+    );
+}

@@ -1,0 +1,18 @@
+//! Links between real clusters: topics, consumer groups, users, drills, and the move of producers and consumers.
+
+mod access_control;
+mod delayed;
+mod drift;
+mod drills;
+mod failover_rule;
+mod follow;
+mod groups;
+mod lost_region;
+mod pops;
+mod queues;
+mod sites;
+mod source_of_4_9;
+mod switchover;
+mod topics;
+
+use causeway_tests::link::{GROUPS, LINK, READINESS, STATUS_TIMEOUT, check, link, wait};

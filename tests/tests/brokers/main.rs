@@ -1,0 +1,11 @@
+//! Broker tier: tests on Apache's brokers, which need a JDK and Maven. `tests/run brokers` runs them.
+
+mod bad_input;
+mod buses;
+mod conformance;
+mod crashes;
+mod harness;
+mod links;
+mod proxies;
+mod released;
+mod streams;

@@ -1,0 +1,4 @@
+//! Streams from, to and between Apache's proxies.
+
+mod grpc;
+mod remoting;

@@ -1,0 +1,4 @@
+//! Data of the releases goes on working on real brokers.
+
+mod data;
+mod way_back;

@@ -1,6 +1,0 @@
-//! Copies stay complete and identical while nodes and brokers die: the short forms of some `causeway-soak` tests.
-
-mod crash;
-mod fidelity;
-mod promotion;
-mod slave_reads;

@@ -1,6 +1,0 @@
-//! The test harness itself. Tests of the product build on it.
-
-mod checker;
-mod clusters;
-mod fault_proxy;
-mod long_line;

@@ -1,0 +1,8 @@
+//! First tier: tests that need only Rust and a C compiler. `cargo test --workspace` runs them.
+
+mod architecture;
+mod configuration;
+mod harness;
+mod nodes;
+mod released;
+mod secrets;

@@ -1,0 +1,15 @@
+//! System tier: tests that need root, servers, a browser or clients in other languages. `tests/run system` runs them.
+
+mod buses;
+mod chart;
+mod console;
+mod eventbridge;
+mod grpc_streams;
+mod hosts;
+mod instructions;
+mod monitoring;
+mod openapi;
+mod packages;
+mod private_networks;
+mod push_back;
+mod traces;
