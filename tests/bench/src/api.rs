@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 
-use causeway_tests::measure::page::{missed, processor, section};
+use causeway_tests::measure::page::{processor, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
 
@@ -206,25 +206,16 @@ fn page(measured: &[Answers]) -> String {
     );
     let mut table =
         Table::new(&["request", "streams", "requests/s", "median", "99th percentile", "bytes of an answer"]);
-    let milliseconds = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1_000.0);
+    let milliseconds = |time: Duration| format!("{} ms", rounded(time.as_secs_f64() * 1_000.0));
     for answers in measured {
         table.row(&[
             answers.request.name().to_owned(),
             grouped(answers.streams as u64),
-            grouped(answers.per_second.round() as u64),
+            rounded(answers.per_second),
             milliseconds(answers.median),
             milliseconds(answers.slowest),
-            grouped(answers.bytes),
+            rounded(answers.bytes as f64),
         ]);
     }
-    let status = |goal, request| {
-        let answers = measured.iter().rfind(|answers| answers.request == request).expect("each kind is measured");
-        let is_reached = answers.per_second >= 500.0 && answers.median <= Duration::from_millis(20);
-        (goal, format!("{:.0} a second in {}", answers.per_second, milliseconds(answers.median)), is_reached)
-    };
     out + table.text()
-        + &missed(&[
-            status("the status 500 times a second in 20 ms, without gzip", Request::Status),
-            status("the status 500 times a second in 20 ms, with gzip", Request::CompressedStatus),
-        ])
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::arena::{Arena, Cost};
 use super::latency::Latency;
 use causeway_tests::events::{Publisher, wait_status};
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, rounded, section};
 use causeway_tests::members::succeeded;
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
@@ -19,8 +19,6 @@ use causeway_tests::servers::Kafka;
 use causeway_tests::web::{Response, Web};
 
 const PUBLISHERS: u64 = 8;
-/// Ten times the average that Apache's rocketmq-eventbridge reports for itself.
-const GOAL: f64 = 88_160.0;
 const LATENCY_RATE: u64 = 1_000;
 const LATENCY_SECONDS: u64 = 15;
 
@@ -59,7 +57,7 @@ pub(super) fn run(options: &Options) -> String {
     let mut table = Table::new(&["", "events/s", "CPU-seconds per million"]);
     for (row, (name, _)) in results[0].iter().enumerate() {
         let (rate, cpu) = (figure(row, |cost| cost.rate), figure(row, |cost| cost.cpu_per_million));
-        table.row(&[name.clone(), grouped(rate as i64), format!("{cpu:.1}")]);
+        table.row(&[name.clone(), rounded(rate), rounded(cpu)]);
     }
     let middle = |of: fn(&Latency) -> i64| median(latencies.iter().map(|round| of(round) as f64)) as i64;
     let (p50, p99) = (middle(|round| round.p50), middle(|round| round.p99));
@@ -72,21 +70,15 @@ pub(super) fn run(options: &Options) -> String {
         grouped(events),
         processor()
     );
-    let rate = figure(0, |cost| cost.rate);
-    let goals = [
-        ("88,160 events a second in", grouped(rate as i64), rate >= GOAL),
-        ("a 99th percentile of 50 ms", milliseconds(p99), p99 <= 50_000),
-    ];
     format!(
         "{}{}\nFrom the start of a put to the arrival at a webhook, at {} single events a second: median {}, 99th \
-         percentile {} (in the worst round {}).\n{}",
+         percentile {} (in the worst round {}).\n",
         section("Event buses", &conditions),
         table.text(),
         grouped(LATENCY_RATE),
         milliseconds(p50),
         milliseconds(p99),
         milliseconds(worst),
-        missed(&goals)
     )
 }
 

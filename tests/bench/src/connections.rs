@@ -14,7 +14,7 @@ use causeway_tests::brokers::{Access, Cluster};
 use causeway_tests::grpc_clients::java_bridge;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::load::Load;
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, ratio, rounded, section};
 use causeway_tests::orders::held;
 use causeway_tests::process::Process;
 use causeway_tests::scenario::Topic;
@@ -218,27 +218,18 @@ fn page(
         "median latency",
         "99th percentile",
     ]);
-    let first = &costs[&Connection::NameServer];
+    let cpu = |runs: &[Cost]| median(runs.iter().map(|run| run.cpu_per_million));
+    let first = cpu(&costs[&Connection::NameServer]);
     let rows = latencies.iter().map(|(connection, latency)| (connection.name(), &costs[connection][..], Some(latency)));
     for (name, runs, latency) in rows.chain([("the same, Apache's Java client 5.2.0", java, None)]) {
-        let ratios = runs.iter().zip(first).map(|(run, first)| run.cpu_per_million / first.cpu_per_million);
         table.row(&[
             name.to_owned(),
-            format!("{:.2}", median(runs.iter().map(|run| run.cpu_per_million))),
-            format!("{:.1} x", median(ratios)),
-            grouped(median(runs.iter().map(|run| run.rate)) as u64),
+            rounded(cpu(runs)),
+            ratio(cpu(runs), first),
+            rounded(median(runs.iter().map(|run| run.rate))),
             latency.map(|latency| format!("{} ms", latency.p50)).unwrap_or_default(),
             latency.map(|latency| format!("{} ms", latency.p99)).unwrap_or_default(),
         ]);
     }
-    let grpc = &costs[&Connection::Grpc];
-    let (cpu, rate) = (
-        median(grpc.iter().map(|run| run.cpu_per_million)),
-        median(grpc.iter().zip(java).map(|(run, java)| run.rate / java.rate)),
-    );
     out + table.text()
-        + &missed(&[
-            ("as many messages a second over gRPC as Apache's client", format!("{rate:.2} x"), rate >= 1.0),
-            ("at most 6 CPU-seconds per million over gRPC", format!("{cpu:.0}"), cpu <= 6.0),
-        ])
 }

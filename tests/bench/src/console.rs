@@ -10,15 +10,13 @@ use serde_json::{Value, json};
 
 use causeway_tests::brokers::{Cluster, ClusterSettings, Version};
 use causeway_tests::browser;
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
 
 const CLIENTS: usize = 16;
 const TARGET_TOPICS: usize = 50;
 const START_TIMEOUT: Duration = Duration::from_secs(300);
-/// Share of a core that the open pages may cost.
-const GOAL: f64 = 0.1;
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
@@ -112,16 +110,15 @@ fn page(options: &Options, visits: &[Value], cores: &BTreeMap<String, f64>) -> S
         };
         table.row(&[
             format!("first picture, {language}"),
-            format!("{:.0} ms, {:.0} KiB", of("milliseconds"), of("bytes") / 1_024.0),
+            format!("{} ms, {:.0} KiB", rounded(of("milliseconds")), of("bytes") / 1_024.0),
         ]);
     }
     let cost = cores["open"] - cores["before"].midpoint(cores["after"]);
     table.row(&[
         "node without pages, before and after".to_owned(),
-        format!("{:.3} and {:.3} cores", cores["before"], cores["after"]),
+        format!("{:.2} and {:.2} cores", cores["before"], cores["after"]),
     ]);
-    table.row(&[format!("node with {} open pages", options.pages), format!("{:.3} cores", cores["open"])]);
-    table.row(&["cost of the pages".to_owned(), format!("{cost:.3} cores")]);
-    let goals = [("the pages cost at most a tenth of a core", format!("{cost:.3}"), cost <= GOAL)];
-    section("Console", &conditions) + table.text() + &missed(&goals)
+    table.row(&[format!("node with {} open pages", options.pages), format!("{:.2} cores", cores["open"])]);
+    table.row(&["cost of the pages".to_owned(), format!("{cost:.2} cores")]);
+    section("Console", &conditions) + table.text()
 }

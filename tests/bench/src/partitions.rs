@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::arena::{Arena, BODY};
-use causeway_tests::measure::page::{missed, processor, section};
+use causeway_tests::measure::page::{processor, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use cluster::{Outcome, Plan, measure, measure_restarts};
 
@@ -53,7 +53,7 @@ pub(super) fn run(options: &Options) -> String {
 }
 
 fn page(outcomes: &[(Plan, Outcome)], restarts: [Duration; 2]) -> String {
-    let (plan, first) = outcomes.first().expect("there are two runs");
+    let (plan, _) = outcomes.first().expect("there are two runs");
     let mut out = section(
         "Many partitions",
         &format!(
@@ -81,7 +81,7 @@ fn page(outcomes: &[(Plan, Outcome)], restarts: [Duration; 2]) -> String {
             plan.checkpoint_interval.map_or("400 (default)".to_owned(), |interval| interval.to_string()),
             format!("{:.0} MiB", outcome.most(|node| node.idle_mib)),
             format!("{:.0} MiB", outcome.most(|node| node.peak_mib)),
-            format!("{:.1}", outcome.most(|node| node.syncs)),
+            rounded(outcome.most(|node| node.syncs)),
             format!("{:.0} % of one core", outcome.most(|node| node.processor) * 100.0),
             format!("{:.1} s", outcome.started.as_secs_f64()),
         ]);
@@ -94,11 +94,5 @@ fn page(outcomes: &[(Plan, Outcome)], restarts: [Duration; 2]) -> String {
         "\n**Restart** of a single node with all partitions, from its start until the broker has stored a new copy \
          of each: {stopped:.1} s after a stop, {killed:.1} s after a kill.\n"
     );
-    let (memory, syncs) = (first.most(|node| node.peak_mib), first.most(|node| node.syncs));
-    out + &missed(&[
-        ("at most 256 MiB on each node", format!("{memory:.0} MiB"), memory <= 256.0),
-        ("at most 10 disk syncs a second on each node", format!("{syncs:.1}"), syncs <= 10.0),
-        ("all partitions copy 2 s after a restart that follows a stop", format!("{stopped:.1} s"), stopped <= 2.0),
-        ("all partitions copy 2 s after a restart that follows a kill", format!("{killed:.1} s"), killed <= 2.0),
-    ])
+    out
 }

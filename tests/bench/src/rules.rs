@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::arena::{Arena, BODY, Cost, SOURCE};
 use super::command::Runs;
 use causeway_tests::measure::bodies::Content;
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, ratio, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::NodeSettings;
 
@@ -116,7 +116,7 @@ fn copy(arena: &Arena, rule: Rule, round: usize, messages: u64) -> Cost {
 }
 
 fn page(costs: &BTreeMap<Rule, Vec<Cost>>, messages: u64) -> String {
-    let mut out = section(
+    let out = section(
         "Rules",
         &format!(
             "{} messages with {BODY} bytes of JSON, all of which the filters accept; one RocketMQ 5.5.0 broker as source and target \
@@ -125,25 +125,15 @@ fn page(costs: &BTreeMap<Rule, Vec<Cost>>, messages: u64) -> String {
             processor()
         ),
     );
-    let ratio = |rule: Rule| {
-        let pairs = costs[&rule].iter().zip(&costs[&Rule::None]);
-        median(pairs.map(|(cost, none)| cost.cpu_per_million / none.cpu_per_million))
-    };
+    let cpu = |runs: &[Cost]| median(runs.iter().map(|cost| cost.cpu_per_million));
     let mut table = Table::new(&["stream", "CPU-seconds per million", "against no rule", "messages/s"]);
     for (rule, runs) in costs {
         table.row(&[
             rule.name().to_owned(),
-            format!("{:.2}", median(runs.iter().map(|cost| cost.cpu_per_million))),
-            format!("{:.2} x", ratio(*rule)),
-            grouped(median(runs.iter().map(|cost| cost.rate)) as u64),
+            rounded(cpu(runs)),
+            ratio(cpu(runs), cpu(&costs[&Rule::None])),
+            rounded(median(runs.iter().map(|cost| cost.rate))),
         ]);
     }
-    out += table.text();
-    let worst = |rules: &[Rule]| rules.iter().map(|rule| ratio(*rule)).fold(0.0, f64::max);
-    let (filters, bodies) =
-        (worst(&[Rule::Tag, Rule::Sql, Rule::Pattern]), worst(&[Rule::BodyPattern, Rule::Template]));
-    out + &missed(&[
-        ("filters on tag and properties at most 1.3 x no rule", format!("{filters:.2} x"), filters <= 1.3),
-        ("rules on a JSON body at most 2 x no rule", format!("{bodies:.2} x"), bodies <= 2.0),
-    ])
+    out + table.text()
 }

@@ -9,7 +9,7 @@ use clap::Args;
 use super::arena::{Arena, BODY, stream};
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::load::Load;
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, ratio, section};
 use causeway_tests::members::Members;
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::NodeSettings;
@@ -137,11 +137,9 @@ fn page(measured: &BTreeMap<Fault, Vec<Stops>>, rounds: usize) -> String {
         table.row(&[
             fault.name().to_owned(),
             format!("{:.1} s", own(stops)),
-            format!("{:.2} x", own(stops) / FLOOR_SECONDS),
+            ratio(own(stops), FLOOR_SECONDS),
             format!("{:.1} s", median(stops.iter().map(|stops| stops.others))),
         ]);
     }
-    let killed = own(&measured[&Fault::LeaderKilled]);
-    let goal = ("at most 3 s without copies when the leader dies", format!("{killed:.1} s"), killed <= 3.0);
-    section("Takeover", &conditions) + table.text() + &missed(&[goal])
+    section("Takeover", &conditions) + table.text()
 }

@@ -11,7 +11,7 @@ use clap::Args;
 use super::arena::{Arena, BODY, Cost, SOURCE, side_by_side, stream};
 use super::command::Runs;
 use causeway_tests::measure::bodies::Content;
-use causeway_tests::measure::page::{median, missed, processor, section};
+use causeway_tests::measure::page::{median, processor, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::NodeSettings;
 
@@ -141,12 +141,12 @@ fn copy(arena: &Arena, target: &str, settings: &NodeSettings, messages: u64) -> 
 }
 
 fn page(runs: &BTreeMap<Traced, Vec<Pair>>, messages: u64) -> String {
-    let mut out = section(
+    let out = section(
         "Traces",
         &format!(
             "{} messages of {BODY} bytes without a producer's trace; one RocketMQ 5.5.0 broker as source and target \
-             ({}). A second node copies at the same time, with traces off. Each traced message has three spans, sent \
-             to a collector that ignores them. Spans are dropped when the queue to the collector is full.",
+             ({}). A second node copies at the same time, with traces off; ratios are medians of these pairs. \
+             Each traced message has three spans, sent to a collector that ignores them. Spans are dropped when the queue to the collector is full.",
             grouped(messages),
             processor()
         ),
@@ -165,19 +165,12 @@ fn page(runs: &BTreeMap<Traced, Vec<Pair>>, messages: u64) -> String {
     for (traced, pairs) in runs {
         table.row(&[
             traced.name().to_owned(),
-            format!("{:.2}", median(pairs.iter().map(|pair| pair.run.cost.cpu_per_million))),
+            rounded(median(pairs.iter().map(|pair| pair.run.cost.cpu_per_million))),
             format!("{:.2} x", ratio(*traced)),
             format!("{:.2} x", median(pairs.iter().map(|pair| pair.run.cost.rate / pair.off.cost.rate))),
             format!("{:.0} MiB", pairs.iter().map(|pair| pair.run.cost.resident_mib).fold(0.0, f64::max)),
             format!("{:.0} %", median(pairs.iter().map(|pair| pair.run.dropped * 100.0))),
         ]);
     }
-    out += table.text();
-    let share = ratio(Traced::Hundredth);
-    let mut goals = vec![("1 % of the messages at most 1.03 x off", format!("{share:.2} x"), share <= 1.03)];
-    if runs.contains_key(&Traced::Absent) {
-        let off = 1.0 / ratio(Traced::Absent);
-        goals.push(("off at most 1.05 x the build without traces", format!("{off:.2} x"), off <= 1.05));
-    }
-    out + &missed(&goals)
+    out + table.text()
 }

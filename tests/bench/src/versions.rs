@@ -9,7 +9,7 @@ use super::arena::{Arena, BODY, Cost, SOURCE, side_by_side, stream};
 use super::command::Runs;
 use super::connections::Connection;
 use causeway_tests::measure::bodies::Content;
-use causeway_tests::measure::page::{median, processor, section};
+use causeway_tests::measure::page::{median, processor, rounded, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{NewStream, NodeSettings};
 
@@ -105,19 +105,19 @@ fn scrape_ms(arena: &Arena, name: &str, settings: &NodeSettings) -> f64 {
 fn page(other: &[Round], this: &[Round], messages: u64) -> String {
     let conditions = format!(
         "{} messages of {BODY} bytes; one RocketMQ 5.5.0 broker as source and target ({}). Both builds copy at \
-         the same time. The scraped node has {PARTITIONS} idle partitions.",
+         the same time; ratios are medians of these pairs. The scraped node has {PARTITIONS} idle partitions.",
         grouped(messages),
         processor()
     );
     let mut table = Table::new(&["", "other build", "this build", "ratio"]);
-    let mut row = |name: &str, digits: usize, figure: fn(&Round) -> f64| {
+    let mut row = |name: &str, figure: fn(&Round) -> f64| {
         let ratio = median(this.iter().zip(other).map(|(this, other)| figure(this) / figure(other)));
-        let [other, this] = [other, this].map(|rounds| format!("{:.digits$}", median(rounds.iter().map(figure))));
+        let [other, this] = [other, this].map(|rounds| rounded(median(rounds.iter().map(figure))));
         table.row(&[name.to_owned(), other, this, format!("{ratio:.2} x")]);
     };
-    row("CPU-seconds per million messages", 2, |round| round.copying.cpu_per_million);
-    row("messages/s", 0, |round| round.copying.rate);
-    row("memory while copying, MiB", 0, |round| round.copying.resident_mib);
-    row("`GET /metrics`, ms", 1, |round| round.scrape_ms);
+    row("CPU-seconds per million messages", |round| round.copying.cpu_per_million);
+    row("messages/s", |round| round.copying.rate);
+    row("memory while copying, MiB", |round| round.copying.resident_mib);
+    row("`GET /metrics`, ms", |round| round.scrape_ms);
     section("Against another build", &conditions) + table.text()
 }

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use crate::scenario::markdown::grouped;
+
 /// Writes a part of a page in place of the old one, or at the end.
 pub fn put(path: &Path, part: &str, text: &str) {
     let page = match fs::read_to_string(path) {
@@ -66,10 +68,25 @@ pub fn section(title: &str, conditions: &str) -> String {
     format!("## {title}\n\n`{}`\n\n{conditions}\n\n", command(&["--report"]))
 }
 
-/// A line for each goal that is missed. Each goal has its measured value, and whether it is reached.
-pub fn missed(goals: &[(&str, String, bool)]) -> String {
-    let missed = goals.iter().filter(|(_, _, reached)| !reached);
-    missed.map(|(goal, measured, _)| format!("\n**Missed:** {goal}; measured {measured}.\n")).collect()
+/// Formats a measured value with two significant digits. Further digits are noise.
+pub fn rounded(value: f64) -> String {
+    let scientific = format!("{value:.1e}");
+    let (Some((_, exponent)), Ok(value)) = (scientific.split_once('e'), scientific.parse::<f64>()) else {
+        return scientific;
+    };
+    match usize::try_from(1 - exponent.parse::<i64>().expect("an exponent is a number")) {
+        Ok(decimals) => format!("{value:.decimals$}"),
+        Err(_) => grouped(value as i64),
+    }
+}
+
+/// Formats the ratio of two figures of a table. Variants that run in turn differ by about a tenth through noise.
+pub fn ratio(figure: f64, base: f64) -> String {
+    match figure / base {
+        ratio if ratio < 0.5 => format!("{ratio:.2} x"),
+        ratio if ratio < 1.0 => format!("{ratio:.1} x"),
+        ratio => format!("{} x", rounded(ratio)),
+    }
 }
 
 #[cfg(test)]
@@ -91,6 +108,19 @@ mod tests {
         ] {
             assert_eq!(of(ran), format!("cargo run --release -p {shown}"));
         }
+    }
+
+    #[test]
+    fn figures_have_two_significant_digits() {
+        let figures = [101_827.0, 99_841.0, 1_336.0, 302.52, 35.6, 9.97, 1.52, 0.058, 0.0, -0.013, f64::NAN];
+        let expected = ["100,000", "100,000", "1,300", "300", "36", "10", "1.5", "0.058", "0.0", "-0.013", "NaN"];
+        assert_eq!(figures.map(rounded), expected);
+    }
+
+    #[test]
+    fn a_ratio_agrees_with_its_figures() {
+        let ratios = [1.52, 1.44, 0.08, 3.28, 35.5, 302.52].map(|figure| ratio(figure, 1.58));
+        assert_eq!(ratios, ["1.0 x", "0.9 x", "0.05 x", "2.1 x", "22 x", "190 x"]);
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl Table {
     }
 }
 
-/// First lines of a report: title, date, command, build, number of processor cores, and result.
+/// First lines of a report: title, command, build, number of processor cores, and result.
 pub fn heading(title: &str, command: &str, passed: bool) -> String {
     let printed = causeway(&["--version"]).stdout;
     let version = String::from_utf8_lossy(&printed);
@@ -41,8 +41,7 @@ pub fn heading(title: &str, command: &str, passed: bool) -> String {
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     format!(
-        "# {title}\n\n{}, `{command}`, {} ({build}), {cores} processor cores. {}\n\n",
-        today(),
+        "# {title}\n\n`{command}`, {} ({build}), {cores} processor cores. {}\n\n",
         version.trim(),
         if passed { "**Everything passed.**" } else { "**The run failed.**" }
     )

@@ -15,7 +15,6 @@ use self::course::{End, Load};
 use super::links::fixture::Progress;
 use crate::brokers::{Broker, ClusterSettings, Shape, Version};
 use crate::measure::page::{command, put};
-use crate::scenario::markdown::today;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct Options {
@@ -89,7 +88,7 @@ pub(super) fn run(options: &Options, report: Option<&Path>, progress: Progress<'
             course::run(name, &scenario.settings(), Load { rate: options.rate, lags, end_master, end_all }, progress);
         part.broken().for_each(|broken| progress(&format!("BROKEN: {broken}")));
         is_broken |= part.broken().next().is_some();
-        let text = format!("## {name}\n\n{}, `{}`.\n\n{}", today(), command(&["--report"]), part.results());
+        let text = format!("## {name}\n\n`{}`\n\n{}", command(&["--report"]), part.results());
         match report {
             Some(folder) => put(&folder.join("shapes.md"), name, &text),
             None => println!("{text}"),

@@ -36,7 +36,7 @@ impl Contender {
             Self::Exact => "Causeway, `born_timestamp = exact`",
             Self::BridgeBatches => "Java bridge, batches of 32",
             Self::BridgeSingles => "Java bridge, single sends",
-            Self::Replicator => "replicator of rocketmq-connect 85da68c",
+            Self::Replicator => "replicator of rocketmq-connect",
             Self::MirrorMaker => "MirrorMaker 2, on Kafka 4.1.1",
         }
     }

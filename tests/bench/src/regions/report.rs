@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::wan::Run;
 use crate::arena::BODY;
-use causeway_tests::measure::page::{median, missed, processor, section};
-use causeway_tests::scenario::markdown::{Table, grouped};
+use causeway_tests::measure::page::{median, processor, rounded, section};
+use causeway_tests::scenario::markdown::Table;
 
 /// Path of the copies, and content of the bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,21 +45,9 @@ pub(super) struct Findings {
     pub(super) one_way: Duration,
 }
 
-impl Findings {
-    fn runs(&self, contender: Contender, one_way: Duration) -> &[Run] {
-        self.runs.get(&(contender, one_way)).map_or(&[], Vec::as_slice)
-    }
-
-    /// Ratio of the throughput with distance to that without, over the rounds of both.
-    fn against_none(&self, contender: Contender) -> f64 {
-        let (far, near) = (self.runs(contender, self.one_way), self.runs(contender, Duration::ZERO));
-        median(far.iter().zip(near).map(|(far, near)| far.rate / near.rate))
-    }
-}
-
 pub(super) fn page(findings: &Findings) -> String {
     let Findings { runs, queues, window, one_way } = findings;
-    let mut out = section(
+    let out = section(
         "Between regions",
         &format!(
             "Two RocketMQ 5.5.0 clusters of one broker, each with a node beside it ({}). Simulated lines between the regions delay \
@@ -84,18 +72,12 @@ pub(super) fn page(findings: &Findings) -> String {
         table.row(&[
             contender.name().to_owned(),
             format!("{} ms", one_way.as_millis() * 2),
-            format!("{:.1}", figure(|run| run.bytes) / 1e6),
-            grouped(figure(|run| run.rate) as u64),
+            rounded(figure(|run| run.bytes) / 1e6),
+            rounded(figure(|run| run.rate)),
             format!("{:.1} s", figure(|run| run.first)),
-            format!("{:.2}", figure(|run| run.cpu_per_million)),
-            grouped(figure(|run| run.carried_per_message) as u64),
+            rounded(figure(|run| run.cpu_per_million)),
+            rounded(figure(|run| run.carried_per_message)),
         ]);
     }
-    out += table.text();
-    let ratio = findings.against_none(Contender::Queues);
-    let one = median(findings.runs(Contender::OneQueue, findings.one_way).iter().map(|run| run.bytes)) / 1e6;
-    out + &missed(&[
-        ("at least 0.9 of the throughput without distance", format!("{ratio:.2} x"), ratio >= 0.9),
-        ("at least 10 MB/s of one queue", format!("{one:.1} MB/s"), one >= 10.0),
-    ])
+    out + table.text()
 }

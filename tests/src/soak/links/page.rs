@@ -5,12 +5,12 @@ use std::fmt::{Debug, Write};
 use super::copies::Differences;
 use super::fixture::Size;
 use crate::measure::page::processor;
-use crate::scenario::markdown::{Table, grouped, today};
+use crate::scenario::markdown::{Table, grouped};
 use crate::scenario::node::causeway;
 
 /// Start of the page, before any part.
 pub const HEAD: &str = "# Links at scale\n\nWhat a link promises, judged by what Apache's producers and consumers saw: \
-                        each part says when, how and with how much it was tried.\n";
+                        each part says how and with how much it was tried.\n";
 
 /// Examples of a broken promise.
 const EXAMPLES: usize = 5;
@@ -64,8 +64,7 @@ impl Part {
         let Self { title, description, .. } = self;
         let printed = causeway(&["--version"]).stdout;
         format!(
-            "## {title}\n\n{}, `{command}`, {}, {}, load average {}. {remark}\n\n{} topics with {} queues on two masters, {} consumer groups. {description}\n\n{}",
-            today(),
+            "## {title}\n\n`{command}`, {}, {}, load average {}. {remark}\n\n{} topics with {} queues on two masters, {} consumer groups. {description}\n\n{}",
             String::from_utf8_lossy(&printed).trim(),
             processor(),
             load(),
