@@ -87,6 +87,8 @@ tests:
         values: 1x60
       - series: causeway_link_check{node="n1",link="dr",check="objective",verdict="at_risk"}
         values: 1x60
+      - series: causeway_link_check{node="n1",link="dr",check="buses",verdict="at_risk"}
+        values: 1x60
       - series: causeway_link_check{node="n1",link="dr",check="rehearsal",verdict="at_risk"}
         values: 1x60
     promql_expr_test:

@@ -1,5 +1,6 @@
 //! `/v1/links`: plans, creates, shows, changes, pauses, resumes and deletes links.
 
+pub(crate) mod buses;
 pub mod divergence;
 pub mod drift;
 pub mod drills;

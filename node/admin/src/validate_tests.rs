@@ -34,6 +34,16 @@ fn a_good_stream_passes_with_its_defaults() {
 }
 
 #[test]
+fn a_stream_cannot_take_a_group_of_brokers_or_drills() {
+    for group in ["DRILL-billing", "TOOLS_CONSUMER"] {
+        let mut request = create_orders("fresh");
+        request["source"]["consumer_group"] = json!(group);
+        let expected = pair("source.consumer_group", &ErrorCode::InvalidRequest.to_string());
+        assert_eq!(found(request), [expected], "{group}");
+    }
+}
+
+#[test]
 fn all_faults_of_a_stream_are_reported_at_once() {
     let request = json!({
         "name": "a b",

@@ -47,7 +47,7 @@ pub enum Verdict {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Check {
     /// What: `copying`, `topics`, `copies`, `standby`, `settings`, `consumers`, `delayed`, `decision`,
-    /// `rehearsal`, or `objective` and `rule` if the link has them.
+    /// `rehearsal`, or `objective`, `rule` and `buses` if the link has them.
     pub subject: String,
     /// Its rating.
     pub verdict: Verdict,

@@ -138,8 +138,12 @@ impl Topics {
     pub(crate) async fn write(&self, topic: &Endpoint, queues: u32, messages: &[Message]) -> Vec<Written> {
         let writable = async {
             let client = self.client(&topic.instance).await?;
-            let route =
-                route(&client, &topic.topic, queues).await.map_err(|error| self.failed(&topic.instance, &error))?;
+            let failed = |error| self.failed(&topic.instance, &error);
+            let mut route = route(&client, &topic.topic, queues).await.map_err(failed)?;
+            if route.brokers.iter().all(|entry| !entry.permission.is_writable()) {
+                // It may have been opened since the route was cached.
+                route = client.refresh_route(&topic.topic).await.map_err(failed)?;
+            }
             let mut queues = route.writable_queues();
             queues.retain(|queue| route.broker(&queue.broker).is_some_and(|of| of.broker.master.is_some()));
             if queues.is_empty() {

@@ -2,18 +2,20 @@
 //! `causeway_core::link`.
 //!
 //! - Topics: [`topics`] (selects the topics of an instance), [`topic_sync`] (creates a stream for each), [`board`]
-//!   (results of these checks).
+//!   (results of these checks), [`bus_topics`] (stay open to event buses).
 //! - Consumer groups: [`groups`] (compares offsets at both ends), `way_back` (messages produced at the target),
 //!   [`pops`] (popped but unacknowledged messages), [`offset_translator`], [`offset_sync`] with `offset_policy`,
 //!   [`written_offsets`] (committed record), `turns` (order of the groups), `shared_queues`, `group_creation` and
 //!   [`offsets`] (writes offsets to the target), `failure_log`, [`group_names`] (namespaces), [`drills`] (rehearse a
-//!   failover), `idle_groups` (consumers that have left and are still connected).
+//!   failover), `idle_groups` (consumers that have left and are still connected), [`stream_groups`] (groups that
+//!   show the progress of streams).
 //! - Both: `rounds` (repeats the work of each link, independently of the others).
 //! - Failover: [`switchover_driver`] with `opening`, [`delayed`] (delayed messages), [`fence`] (blocks producers
 //!   through access control), [`standby`] (readiness), [`drift`] (settings that the standby lacks), [`stage_timer`]
 //!   (sites).
 
 pub mod board;
+pub mod bus_topics;
 pub mod delayed;
 pub mod drift;
 pub mod drills;
@@ -33,6 +35,7 @@ mod rounds;
 mod shared_queues;
 pub mod stage_timer;
 pub mod standby;
+pub mod stream_groups;
 pub mod switchover_driver;
 pub mod topic_sync;
 pub mod topics;

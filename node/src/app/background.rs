@@ -8,7 +8,7 @@ use causeway_cluster::transport::Tls;
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
 use causeway_runtime::links::board::LinkBoard;
-use causeway_runtime::links::{drift, offset_sync, stage_timer, switchover_driver, topic_sync};
+use causeway_runtime::links::{bus_topics, drift, offset_sync, stage_timer, switchover_driver, topic_sync};
 use causeway_runtime::secrets::SecretStore;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeBoard;
@@ -125,6 +125,7 @@ impl Background {
         });
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.links));
+        self.keep(table::BUS_TOPICS, |on| bus_topics::keep_open(on.cluster.watch(), on.lease, on.instances));
         self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.links));
     }
 

@@ -3,8 +3,12 @@
 
 use std::sync::Arc;
 
+use causeway_core::bus::{
+    BusCommand, BusSpec, DeadLetters, Object, Origin, RocketmqSource, RuleId, RuleSpec, SourceSpec, TargetSpec,
+};
 use causeway_core::checkpoint::Checkpoint;
 use causeway_core::command::{Command, NewPartition};
+use causeway_core::delivery::{ErrorsTolerance, RetryStrategy};
 use causeway_core::ids::{InstanceIdentity, StreamId, Timestamp};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::link::{Direction, FoundTopic, LinkSpec, Pattern, Selection, TopicMapping};
@@ -76,6 +80,65 @@ pub fn partition_at(source_next: i64) -> Partition {
 
 /// The two streams, and link `dr`, which copies topic `refunds`.
 pub fn with_a_link() -> State {
+    linked(&["refunds"]).state
+}
+
+/// Like [`with_a_link`], with bus `shop` at an instance. The link copies all of its topics: `events`, `events_TRACE`,
+/// the dead letters in `failed`, `refunds` which source `reader` reads, and `paid` which target `writer` writes.
+pub fn with_a_bus(instance: &str) -> State {
+    let mut replica = linked(&["refunds", "events", "events_TRACE", "failed", "paid"]);
+    let end = |topic: &str| Endpoint { instance: name(instance), topic: topic.to_owned() };
+    let (bus, description) = (name("shop"), String::new);
+    let origin =
+        RocketmqSource { topic: end("refunds"), tag: "*".to_owned(), start: StartPosition::Latest, body_format: None };
+    let target = TargetSpec {
+        id: "writer".to_owned(),
+        kind: "rocketmq".to_owned(),
+        parameters: Vec::new(),
+        uses: None,
+        topic: Some(end("paid")),
+        retry: RetryStrategy::BackoffRetry,
+        errors_tolerance: ErrorsTolerance::All,
+        dead_letters: Some(DeadLetters::Topic(end("failed"))),
+        concurrency: 1,
+        events_per_second: None,
+        annotation: None,
+        extensions: Default::default(),
+    };
+    let objects = [
+        Object::Bus(Arc::new(BusSpec {
+            name: bus.clone(),
+            description: description(),
+            topic: end("events"),
+            queues: 1,
+            traces: true,
+            extensions: Default::default(),
+        })),
+        Object::Source(Arc::new(SourceSpec {
+            name: name("reader"),
+            bus: bus.clone(),
+            description: description(),
+            origin: Origin::Rocketmq(origin),
+            annotation: None,
+            extensions: Default::default(),
+        })),
+        Object::Rule(Arc::new(RuleSpec {
+            id: RuleId { bus, name: name("all") },
+            description: description(),
+            pattern: "{}".to_owned(),
+            enabled: true,
+            targets: vec![target],
+            extensions: Default::default(),
+        })),
+    ];
+    for object in objects {
+        let outcome = replica.apply(Command::Bus(BusCommand::Put { object, expected: None, ends: Default::default() }));
+        assert!(matches!(outcome, Outcome::Changed(_)), "{outcome:?}");
+    }
+    replica.state
+}
+
+fn linked(topics: &[&str]) -> Replica {
     let mut replica = Replica::with_two_streams();
     let all = Selection { include: vec![Pattern::new("*").unwrap()], exclude: Vec::new() };
     let spec = LinkSpec {
@@ -95,11 +158,14 @@ pub fn with_a_link() -> State {
         failover_rule: None,
         rate_limit: Default::default(),
         sync_settings: Default::default(),
+        extensions: Default::default(),
     };
     replica.apply(Command::put_link(spec, None));
-    let end = |instance: &str| Endpoint { instance: name(instance), topic: "refunds".to_owned() };
-    let found = FoundTopic { topic: "refunds".to_owned(), source: end("qingdao"), target: end("hohhot") };
     let link = replica.state.links[&name("dr")].id;
-    replica.apply(Command::FollowTopic { link, found });
-    replica.state
+    for &topic in topics {
+        let end = |instance: &str| Endpoint { instance: name(instance), topic: topic.to_owned() };
+        let found = FoundTopic { topic: topic.to_owned(), source: end("qingdao"), target: end("hohhot") };
+        replica.apply(Command::FollowTopic { link, found });
+    }
+    replica
 }

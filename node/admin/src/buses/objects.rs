@@ -11,6 +11,7 @@ use causeway_core::command::Command;
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
+use causeway_runtime::links::bus_topics;
 
 use crate::http::answer::{Error, RequestFault};
 use crate::http::body::read_json;
@@ -141,5 +142,10 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
     };
     site.change(who, Command::Bus(BusCommand::Put { object, expected, ends })).await?;
     tracing::info!(object = %id, new = expected.is_none(), user = %who.user, "stored");
+    if matches!(id, ObjectId::Bus(_)) && expected.is_none() {
+        // Its topic may be a closed copy at a standby, and the first event must not wait for the periodic check.
+        let view = site.context.cluster.view();
+        _ = tokio::time::timeout(ENDS_TIMEOUT, bus_topics::open(&site.context.instances, &view, &|| true)).await;
+    }
     Ok(())
 }

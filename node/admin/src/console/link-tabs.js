@@ -41,6 +41,7 @@ const SUBJECTS = {
   rehearsal: t("Rehearsal"),
   objective: t("Objective"),
   rule: t("Failover rule"),
+  buses: t("Event buses"),
 };
 
 // A part that is too costly to poll: it asks when it is opened, after a change, and on request.

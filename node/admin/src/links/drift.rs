@@ -94,7 +94,8 @@ pub(super) async fn looked(
     link: &Link,
     scope: Scope,
 ) -> Result<(Ends, DriftReport), RequestError> {
-    let (ends, mut found) = look(&context.instances, view, link, scope, &context.links).await?;
+    // Streams that the user does not see can name groups as well.
+    let (ends, mut found) = look(&context.instances, &context.cluster.view(), link, scope, &context.links).await?;
     if who.is_limited_to_topics() {
         keep_own_groups(&ends, view, link, &mut found).await?;
     }

@@ -24,7 +24,7 @@ use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::links::operations::{begin, joined, silent_brokers};
 use crate::links::topic_rights::expect_rights;
-use crate::links::{figures, find, surveys};
+use crate::links::{buses, figures, find, surveys};
 use crate::state::{AdminContext, AppState};
 
 /// What both instances of a link show before a failover.
@@ -52,7 +52,8 @@ pub(super) async fn failover(site: Data<AppState>, who: Identity, request: HttpR
     let _permit = site.probe_permit()?;
     let findings = Findings::of(&site.context, &view, link).await?;
     if dry_run {
-        return Ok(json(&ChangePlan { dry_run, effects: findings.effects(&view, link) }));
+        let effects = [findings.effects(&view, link), buses::warnings(&view, link, who.sees_everything())].concat();
+        return Ok(json(&ChangePlan { dry_run, effects }));
     }
     if let Some(message) = findings.objection(link).filter(|_| !force) {
         return Err(Error::Node { code: ErrorCode::CannotSwitch, message });

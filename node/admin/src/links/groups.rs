@@ -1,7 +1,7 @@
 //! `/v1/links/NAME/groups`: progress of consumer groups at the target of a link, and the instance where each is
 //! consumed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix_web::web::{Data, Path};
@@ -21,6 +21,7 @@ use causeway_runtime::links::offset_sync::keeps_groups;
 use causeway_runtime::links::offset_translator::OffsetTranslator;
 use causeway_runtime::links::offsets::{Proof, moving_groups, write_offsets};
 use causeway_runtime::links::pops::Pops;
+use causeway_runtime::links::stream_groups::StreamGroups;
 use causeway_runtime::links::written_offsets::Changes;
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -31,6 +32,8 @@ use crate::http::identity::Identity;
 use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::find;
+use crate::links::names::named;
+use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
 
 /// Timeout of requests to the instances.
@@ -59,6 +62,8 @@ struct GroupFacts {
     recorded: usize,
     /// Messages that it has consumed at the primary, although its offsets are still synced from the standby.
     ahead: u64,
+    /// Topics in which its offsets are the progress of a stream.
+    left_out: BTreeSet<String>,
 }
 
 /// All groups whose offsets are synced by a link. If brokers or an instance do not answer, the committed record of the
@@ -85,6 +90,9 @@ pub(crate) async fn groups(context: &AdminContext, view: &State, link: &Link) ->
                 (Comparison::default(), false)
             }
         };
+        for place in &comparison.left_out {
+            groups.entry(place.group.clone()).or_default().left_out.insert(place.topic.clone());
+        }
         missing.extend(comparison.missing.iter().map(|failure| failure.why.clone()));
         let recorded = if is_complete { BTreeMap::new() } else { recorded(view, link, way, &comparison) };
         for (place, queues) in recorded.into_iter().filter(|(place, _)| is_synced(place)) {
@@ -159,10 +167,12 @@ async fn looks(
     group: Option<&str>,
 ) -> Result<(Ends, Comparison), Error> {
     let (source, target) = way;
-    let scope = Scope { view, link, way, includes: &|_| true, group };
     let (mut translator, mut pops) = (OffsetTranslator::default(), group.map(|_| Pops::default()));
     let looks = async {
         let ends = Ends::connect(&context.instances, way).await?;
+        // Streams that the user does not see can name groups as well.
+        let left_out = &StreamGroups::default().left_out(&ends, &context.cluster.view(), link, source).await;
+        let scope = Scope { view, link, way, includes: &|_| true, group, left_out };
         let comparison = look(&ends, &scope, &mut translator, pops.as_mut()).await?;
         Ok((ends, comparison))
     };
@@ -178,7 +188,7 @@ async fn looks(
 fn shown(
     link: &Link,
     name: String,
-    GroupFacts { looks, recorded, ahead }: GroupFacts,
+    GroupFacts { looks, recorded, ahead, left_out }: GroupFacts,
     (remarks, missing): (&GroupRemarks, &[String]),
 ) -> GroupView {
     let homes = || link.homes.iter().filter(|(place, _)| place.group == name).map(|(_, home)| home);
@@ -196,11 +206,19 @@ fn shown(
     let remark = remark.or_else(|| remarks.waiting.contains(&name).then(waiting));
     let failure = || looks.iter().find_map(|look| look.failure.clone());
     let unknown = || missing.first().filter(|_| recorded > 0).cloned();
+    // Does not name the stream, because the user may not be allowed to see it.
+    let of_stream = (!left_out.is_empty()).then(|| {
+        format!(
+            "its offsets in {} are the progress of a stream and are not replicated: if no application uses the \
+             group, exclude it with --exclude-group",
+            named(left_out)
+        )
+    });
     GroupView {
         home,
         queues: standings().count().saturating_add(recorded),
         repeated_messages: if recorded > 0 { None } else { repeated.chain([Some(ahead)]).sum() },
-        why: remark.or_else(failure).or_else(unknown),
+        why: remark.or_else(failure).or_else(unknown).or(of_stream),
         held_back: remarks.held_back.get(&name).cloned(),
         name,
     }
@@ -213,6 +231,7 @@ async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let (name, group) = path.into_inner();
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &name)?;
+    expect_rights(&who, &link.spec)?;
     let _permit = site.probe_permit()?;
     let (source, target) = (&link.primary, link.standby());
     expect_kept(link)?;

@@ -67,6 +67,6 @@ pub(crate) async fn keep_checking(site: Data<AppState>) {
 
 async fn measure(site: &AppState, view: Arc<State>, link: Link) -> (LinkId, Measurement) {
     let began = Instant::now();
-    let (readiness, groups) = assess(site, &view, &view, &link).await;
+    let (readiness, groups) = assess(site, &view, &view, &link, true).await;
     (link.id, Measurement { version: link.version, began, took: began.elapsed(), readiness, groups })
 }

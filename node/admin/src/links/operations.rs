@@ -20,9 +20,9 @@ use causeway_core::outcome::Refusal;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::links::client_and_masters;
 use causeway_runtime::links::fence::Fence;
 use causeway_runtime::links::switchover_driver::{brokers_at, lacking_stream_back, topics_at, unready};
+use causeway_runtime::links::{bus_topics, client_and_masters};
 use causeway_runtime::status::survey::StreamSurvey;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
@@ -34,7 +34,7 @@ use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::failover::failover;
 use crate::links::topic_rights::expect_rights;
-use crate::links::{answer, find, surveys};
+use crate::links::{answer, buses, find, surveys};
 use crate::state::{AdminContext, AppState};
 
 /// Time within which an instance must respond.
@@ -92,7 +92,9 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
         }
     }
     if dry_run {
-        let topics = counted(view.selected_streams_from(link, from).count(), "topic");
+        let open = bus_topics::at(&view, from);
+        let closed = view.selected_streams_from(link, from).filter(|stream| !open.contains(&stream.spec.source.topic));
+        let topics = counted(closed.count(), "topic");
         let mut effects = vec![
             format!("{topics} at {from} would stop taking messages"),
             format!("after {route_seconds} s, and when everything is copied, {to} would be opened to producers"),
@@ -109,6 +111,7 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
         }
         effects.extend(lacking_stream_back(&view, link, from));
         effects.extend(delays(&streams, from));
+        effects.extend(buses::warnings(&view, link, who.sees_everything()));
         return Ok(json(&ChangePlan { dry_run, effects }));
     }
     begin(&site, &who, link, (OperationKind::Switchover, &to), (route_seconds, None), fenced).await

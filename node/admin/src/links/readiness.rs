@@ -33,7 +33,7 @@ use crate::http::routing;
 use crate::instances::probe::counted;
 use crate::links::groups::groups;
 use crate::links::names::named;
-use crate::links::{failover_rule, figures, find, findings, majority, monitor, objective, primary, surveys};
+use crate::links::{buses, failover_rule, figures, find, findings, majority, monitor, objective, primary, surveys};
 use crate::state::AppState;
 
 /// Maximum age of the last rehearsal, in days.
@@ -50,11 +50,17 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
-    Ok(json(&assess(&site, &whole, &view, link).await.0))
+    Ok(json(&assess(&site, &whole, &view, link, who.sees_everything()).await.0))
 }
 
 /// Runs all checks. `view` is the part of `whole` that the user may see.
-pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &Link) -> monitor::Assessment {
+pub(crate) async fn assess(
+    site: &AppState,
+    whole: &State,
+    view: &State,
+    link: &Link,
+    sees_buses: bool,
+) -> monitor::Assessment {
     let instances = &site.context.instances;
     let (closed, standby, consumers, waiting) = tokio::join!(
         primary::closed(&site.context, view, link),
@@ -82,6 +88,7 @@ pub(crate) async fn assess(site: &AppState, whole: &State, view: &State, link: &
     ];
     checks.extend(objective::check(link, &streams, rto_seconds, now));
     checks.extend(failover_rule::check(site, view, link));
+    checks.extend(buses::check(view, link, sees_buses));
     let readiness = Readiness {
         link: link.spec.name.clone(),
         at: now,

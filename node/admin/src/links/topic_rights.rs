@@ -70,7 +70,7 @@ mod tests {
     use crate::server::router_tests::{Ask, run};
     use crate::tests::{Fixture, name};
 
-    const OPERATIONS: [(&str, &str); 7] = [
+    const OPERATIONS: [(&str, &str); 8] = [
         (":switchover?to=hohhot&dry_run=true", ""),
         (":switchover?to=hohhot&fence_users=shop", ""),
         (":failover?to=hohhot&force=true", ""),
@@ -78,6 +78,7 @@ mod tests {
         (":align", ""),
         ("/drill", "billing"),
         ("/drill:end", ""),
+        ("/groups/billing:follow", ""),
     ];
 
     /// A cluster with an operator who is limited to some streams, and to topics if there are any.
@@ -88,6 +89,7 @@ mod tests {
             role: Role::Operator,
             streams: vec![NamePattern::new(streams).unwrap()],
             topics: topics.iter().map(|topic| TopicPattern::new(*topic).unwrap()).collect(),
+            extensions: Default::default(),
         };
         fixture.cluster.apply(Command::put_user(spec, None));
         fixture.cluster.apply(Command::PutUserToken { user: name("ann"), hash: Some(token_hash("of ann")) });

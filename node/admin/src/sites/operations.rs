@@ -2,7 +2,7 @@
 //!
 //! A request only commits the operation. The state machine starts its links, stage by stage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
@@ -21,6 +21,7 @@ use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::routing;
 use crate::instances::probe::counted;
+use crate::links::buses;
 use crate::state::AppState;
 
 /// Maximum time to wait for producers or for a stage, in seconds.
@@ -72,7 +73,7 @@ async fn move_site(
         planned_by: who.user.clone(),
         planned_at: clock::now(),
     };
-    let (preview, findings) = preview(app, (&view, site), plan).await?;
+    let (preview, findings) = preview(app, who, (&view, site), plan).await?;
     if save_plan && !dry_run {
         plans::save(app, who, &preview.plan).await?;
     }
@@ -91,13 +92,14 @@ async fn apply(
     let site = find_to_operate(&who, (&view, &path), &request)?;
     let plan: SitePlan = read_json(&request, payload).await?;
     plans::expect_valid(&view, site, &plan)?;
-    let (preview, findings) = preview(&app, (&view, site), plan).await?;
+    let (preview, findings) = preview(&app, &who, (&view, site), plan).await?;
     if dry_run { Ok(json(&preview)) } else { begin(&app, &who, (preview, findings), true).await }
 }
 
 /// Examines all links that a plan does not skip.
 async fn preview(
     app: &AppState,
+    who: &Identity,
     (view, site): (&State, &Site),
     plan: SitePlan,
 ) -> Result<(SitePreview, Findings), Error> {
@@ -127,7 +129,10 @@ async fn preview(
     if warnings.is_empty() && !moves_any {
         warnings.push(format!("no link of site {} has to move", plan.site));
     }
-    let effects = if moves_any { effects(site, &plan, &links) } else { Vec::new() };
+    let mut effects = if moves_any { effects(site, &plan, &links) } else { Vec::new() };
+    // Links between the same instances have the same warnings.
+    let staying = moves.iter().flat_map(|(link, _)| buses::warnings(view, link, who.sees_everything()));
+    effects.extend(staying.filter(|_| moves_any).collect::<BTreeSet<_>>());
     Ok((SitePreview { plan, links, warnings, effects }, findings))
 }
 

@@ -34,7 +34,8 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let site = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    let checks = futures::stream::iter(links_of(&view, site)).map(|(_, link)| assess(&app, &whole, &view, link));
+    let links = futures::stream::iter(links_of(&view, site));
+    let checks = links.map(|(_, link)| assess(&app, &whole, &view, link, who.sees_everything()));
     let checks = checks.map(|check| async { check.await.0 });
     let checked = checks.buffer_unordered(CONCURRENCY).take_until(sleep(TIMEOUT));
     Ok(json(&summed(&site.spec, checked.map(|link| (link.link.clone(), link)).collect().await)))
@@ -65,7 +66,7 @@ mod tests {
     #[test]
     fn a_site_is_as_ready_as_its_worst_link_and_its_stages_add_up() {
         let stages = vec![vec![name("a"), name("b")], vec![name("c")]];
-        let spec = SiteSpec { name: name("east"), stages, homes: BTreeMap::new() };
+        let spec = SiteSpec { name: name("east"), stages, homes: BTreeMap::new(), extensions: Default::default() };
         let link = |(link, verdict, seconds): (&str, Verdict, f64)| {
             let readiness = Readiness {
                 link: name(link),

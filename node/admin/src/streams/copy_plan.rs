@@ -18,9 +18,10 @@ use causeway_replication::queue_mapping::{partition_count, queues_wanted};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{
-    BrokerInfo, BrokerLimits, BrokerTopic, Client, Error as Failure, GroupUse, Pull, PullRequest, Queue, Right, Route,
+    BrokerInfo, BrokerLimits, BrokerTopic, Client, Error as Failure, Pull, PullRequest, Queue, Right, Route,
 };
 use causeway_runtime::connections::reached_by;
+use causeway_runtime::links::stream_groups::of_applications;
 use causeway_runtime::rights::{CREATION, PROGRESS, SOURCE, TARGET};
 use causeway_runtime::supervisor::group_progress::OPEN;
 use causeway_runtime::supervisor::topic::queues_of_copy;
@@ -76,6 +77,7 @@ async fn ask(context: &AdminContext, spec: &StreamSpec) -> Result<StreamPlan, Er
     let target = connect(context, to).await?;
     let mut planned = both(&source, &target, spec, is_one_network).await;
     if let Ok(plan) = &mut planned {
+        plan.findings.extend(open_group(context, &view, spec).await);
         plan.findings.extend(unclear.into_iter().flatten());
         plan.findings.extend(rule_check::check(&source, &view, spec).await);
         plan.findings.extend(rights_on_dead_letters(context, &view, spec).await);
@@ -140,7 +142,6 @@ async fn both(source: &Client, target: &Client, spec: &StreamSpec, is_one_networ
     findings.extend(named_like_a_broker(source, &spec.source).await);
     findings.extend(message_sizes(source, target, route.as_deref()).await);
     findings.extend(light_queues(source, target, route.as_deref()).await);
-    findings.extend(open_group(source, route.as_deref(), spec).await);
     Ok(StreamPlan { stream: CreateStream::from(spec), would_copy, would_create, would_run, findings })
 }
 
@@ -330,15 +331,11 @@ async fn named_like_a_broker(client: &Client, end: &Endpoint) -> Option<Finding>
 }
 
 /// Warns if others can consume with the stream's consumer group, because progress is never shown for such a group.
-async fn open_group(source: &Client, route: Option<&Route>, spec: &StreamSpec) -> Option<Finding> {
-    let group = spec.consumer_group.as_ref()?;
-    for entry in &route?.brokers {
-        let groups = source.groups(&entry.broker.name).await.unwrap_or_default();
-        if groups.get(group) == Some(&GroupUse::Open) {
-            return Some(row(FindingKind::Permitted, format!("consumer group {group}"), Verdict::Warning, OPEN));
-        }
-    }
-    None
+async fn open_group(context: &AdminContext, view: &State, spec: &StreamSpec) -> Option<Finding> {
+    let group = spec.consumer_group.as_deref()?;
+    let taken = of_applications(&context.instances, view, spec.source_route(), &[group].into()).await;
+    let warning = || row(FindingKind::Permitted, format!("consumer group {group}"), Verdict::Warning, OPEN);
+    taken.groups.contains(group).then(warning)
 }
 
 /// Compares the maximum message size of both ends. A target with a smaller one refuses some messages.

@@ -14,11 +14,12 @@ use causeway_core::state::State;
 use causeway_core::stream::RunOptions;
 use causeway_core::topic::StartPosition;
 use causeway_replication::topic_name::is_ordinary;
+use causeway_runtime::connections::known_brokers::are_one_cluster;
 
 use crate::http::answer::RequestFault;
 use crate::validate::Faults;
 use crate::validate::guarantee::no_queues;
-use crate::validate::stream::{SLOWEST_BYTES, about, are_one_cluster, check_start, delivery, known, rules};
+use crate::validate::stream::{SLOWEST_BYTES, about, check_start, delivery, known, rules};
 
 /// Checks a link against the committed state.
 ///
@@ -196,7 +197,13 @@ fn policy(faults: &mut Faults, view: &State, position: usize, asked: &PolicySett
     let run = &asked.run;
     let run =
         RunOptions { born_timestamp: run.born_timestamp, durability: run.durability, slave_reads: run.slave_reads };
-    let options = StreamOptions { rules: Arc::new(rules), run, delivery, filter_at: asked.filter_at };
+    let options = StreamOptions {
+        rules: Arc::new(rules),
+        run,
+        delivery,
+        filter_at: asked.filter_at,
+        extensions: Default::default(),
+    };
     TopicPolicy { topics: asked.topics.clone(), options }
 }
 

@@ -20,7 +20,8 @@ use causeway_replication::topic_name::Access;
 use causeway_replication::transform::rulebook::check;
 use causeway_rules::rule_set::Part;
 use causeway_rules::transform::OutgoingField;
-use causeway_runtime::connections::known_brokers::cluster_of;
+use causeway_runtime::connections::known_brokers::are_one_cluster;
+use causeway_runtime::links::group_names::is_reserved;
 
 use crate::http::answer::RequestFault;
 use crate::validate::{Faults, guarantee};
@@ -133,9 +134,11 @@ fn specification(
         consumer_group,
         about: Arc::new(request.about.clone().into()),
         networks: request.networks.clone(),
+        extensions: Default::default(),
     });
     if let Some(spec) = &spec {
         consumer_group_is_free(faults, view, spec);
+        consumer_group_is_not_reserved(faults, view, spec);
         guarantee::check(faults, view, spec);
     }
     if let Some(twin) = spec.as_ref().and_then(|spec| twin(view, spec)) {
@@ -171,6 +174,16 @@ fn consumer_group_is_free(faults: &mut Faults, view: &State, spec: &StreamSpec) 
     if view.streams.values().map(|stream| &stream.spec).any(|other| shares(&other)) {
         // Does not name the stream, because the user may not be allowed to see it.
         let message = "another stream of this topic shows its progress in this group already; name another group";
+        faults.add(ErrorCode::InvalidRequest, CONSUMER_GROUP, message);
+    }
+}
+
+/// Rejects groups of brokers and drills, which the stream would close. An existing stream keeps its group.
+fn consumer_group_is_not_reserved(faults: &mut Faults, view: &State, spec: &StreamSpec) {
+    let before = view.streams.get(&spec.name).and_then(|stream| stream.spec.consumer_group.as_ref());
+    let Some(group) = spec.consumer_group.as_ref().filter(|group| before != Some(*group)) else { return };
+    if is_reserved(&namespace::shown(view, spec.source.instance.as_str(), group)) {
+        let message = format!("{group} is reserved for brokers or drills; name another group");
         faults.add(ErrorCode::InvalidRequest, CONSUMER_GROUP, message);
     }
 }
@@ -330,18 +343,6 @@ fn twin<'a>(view: &'a State, spec: &StreamSpec) -> Option<&'a Name> {
 fn is_same_topic(view: &State, one: &Endpoint, other: &Endpoint) -> bool {
     let is_same_cluster = || are_one_cluster(view, &one.instance, &other.instance);
     one.topic == other.topic && (one.instance == other.instance || is_same_cluster())
-}
-
-/// True if both instances are the same RocketMQ cluster according to their settings. Addresses are comparable only
-/// within one network. Clusters with different names may share name servers.
-pub(super) fn are_one_cluster(view: &State, one: &Name, other: &Name) -> bool {
-    let (Some(one), Some(other)) = (view.instances.get(one), view.instances.get(other)) else { return false };
-    if cluster_of(one).zip(cluster_of(other)).is_some_and(|(one, other)| one != other) {
-        return false;
-    }
-    let (one, other) = (&one.spec, &other.spec);
-    let knows = |server| other.name_servers.contains(server) || other.administration.contains(server);
-    one.network == other.network && one.name_servers.iter().chain(&one.administration).any(knows)
 }
 
 fn endpoint(faults: &mut Faults, view: &State, end: &str, instance: &str, topic: &str) -> Option<Endpoint> {

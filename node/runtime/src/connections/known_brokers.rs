@@ -101,6 +101,25 @@ pub fn cluster_of(instance: &Instance) -> Option<&str> {
     clusters.first().copied().filter(|_| clusters.len() == 1)
 }
 
+/// True if both instances are the same RocketMQ cluster according to their settings. Addresses are comparable only
+/// within one network. Clusters with different names may share name servers.
+#[must_use]
+pub fn are_one_cluster(view: &State, one: &Name, other: &Name) -> bool {
+    let (Some(one), Some(other)) = (view.instances.get(one), view.instances.get(other)) else { return false };
+    if cluster_of(one).zip(cluster_of(other)).is_some_and(|(one, other)| one != other) {
+        return false;
+    }
+    let (one, other) = (&one.spec, &other.spec);
+    let knows = |server| other.name_servers.contains(server) || other.administration.contains(server);
+    one.network == other.network && one.name_servers.iter().chain(&one.administration).any(knows)
+}
+
+/// Names under which the cluster of an instance is registered, including this one.
+#[must_use]
+pub fn aliases<'a>(view: &'a State, instance: &Name) -> BTreeSet<&'a Name> {
+    view.instances.keys().filter(|other| *other == instance || are_one_cluster(view, instance, other)).collect()
+}
+
 /// The form that the client compares.
 pub(crate) fn stored_message(mark: &StoreMark) -> StoredMessage {
     let StoreMark { topic, queue, offset, position, stored_at } = mark.clone();

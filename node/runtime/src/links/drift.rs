@@ -11,6 +11,7 @@
 pub mod access;
 pub mod align;
 pub mod clear_text;
+mod group_selection;
 pub mod groups;
 pub mod own_groups;
 pub mod policies;
@@ -40,10 +41,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::connections::ClientPool;
 use crate::links::board::LinkBoard;
+use crate::links::bus_topics;
 use crate::links::drift::access::{AccessChange, AccessTable};
 use crate::links::drift::align::Change;
 use crate::links::drift::topics::TopicPair;
-use crate::links::group_names::{GroupNames, is_kept};
+use crate::links::group_names::GroupNames;
 use crate::links::groups::Ends;
 use crate::proposer::Proposer;
 
@@ -170,7 +172,7 @@ pub async fn watch<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, 
     }
 }
 
-/// Compares the instances of a link, and records the differences.
+/// Compares the instances of a link, and records the differences. `view` must have the streams of all users.
 ///
 /// # Errors
 /// [`RequestError`] if one of them does not return its settings.
@@ -238,7 +240,9 @@ async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, 
     let knows_attributes = |tables: &BTreeMap<_, TopicTable>| tables.values().all(|table| table.knows_attributes);
     let has_attributes = knows_attributes(&here) && knows_attributes(&there);
     let mut differences = Vec::new();
-    for stream in &streams {
+    // The settings of a bus's topic are those of the bus, whichever instance is the primary.
+    let of_buses = bus_topics::at(view, standby);
+    for stream in streams.iter().filter(|stream| !of_buses.contains(&stream.spec.target.topic)) {
         let Some(member) = &stream.link else { continue };
         let of = |tables: &BTreeMap<Arc<str>, TopicTable>, topic: &str| {
             tables.values().filter_map(|table| table.topics.get(topic).cloned()).collect::<Vec<_>>()
@@ -264,24 +268,10 @@ async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, 
     there.retain(|_, table| !table.topics.is_empty());
     let mut tables = GroupTables::new();
     if !link.spec.groups.include.is_empty() {
-        let of_streams = view.streams.values().filter_map(|stream| stream.spec.consumer_group.as_deref());
-        let of_streams: BTreeSet<&str> = of_streams.collect();
-        let is_followed = |group: &str| is_kept(link, group) && !of_streams.contains(group);
         let present = group_tables((&ends.source, primary), &ends.source_names, &ends.source_brokers).await?;
-        let foreign = foreign_groups(ends, primary, &names(true)).await?;
         let brokers: Vec<Arc<str>> = there.keys().cloned().collect();
         tables = group_tables((&ends.target, standby), &ends.target_names, &brokers).await?;
-        // If brokers of the primary differ, the first by name is the reference, as for new groups and topics.
-        let mut wanted: BTreeMap<&String, &Value> = BTreeMap::new();
-        for (group, settings) in present.values().flatten() {
-            if is_followed(group) && !foreign.contains(group) {
-                wanted.entry(group).or_insert(settings);
-            }
-        }
-        for (group, settings) in wanted {
-            let standby: Vec<_> = tables.iter().map(|(broker, groups)| (&**broker, groups.get(group))).collect();
-            differences.extend(groups::differences(group, settings, &standby));
-        }
+        differences.extend(group_selection::differences(ends, view, link, &present, &tables).await?);
     }
     Ok(DriftReport { differences, topics: there, groups: tables, ..DriftReport::default() })
 }
@@ -332,27 +322,6 @@ async fn group_tables(
         settings.map(|settings| (Arc::clone(broker), names.of_groups(settings))).map_err(unreported(instance))
     });
     futures::stream::iter(asked).buffer_unordered(CONCURRENCY).try_collect().await
-}
-
-/// Groups that have consumed messages, but none of the link's topics. A group that has not consumed anything yet may be
-/// meant for any topic.
-async fn foreign_groups(
-    ends: &Ends,
-    primary: &Name,
-    topics: &BTreeSet<&str>,
-) -> Result<BTreeSet<String>, RequestError> {
-    let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
-    for broker in &ends.source_brokers {
-        for committed in ends.source.committed_offsets(broker).await.map_err(unreported(primary))? {
-            let of_link = topics.contains(committed.topic.as_str());
-            if (of_link || !committed.topic.starts_with('%'))
-                && let Some(group) = ends.source_names.own(&committed.group)
-            {
-                if of_link { &mut own } else { &mut others }.insert(group);
-            }
-        }
-    }
-    Ok(others.difference(&own).cloned().collect())
 }
 
 #[cfg(test)]

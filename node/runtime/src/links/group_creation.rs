@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_core::name::Name;
-use causeway_rocketmq::{Class, Error};
+use causeway_rocketmq::{Class, Error, GroupUse};
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::links::drift::groups::retry_queues;
+use crate::links::drift::groups::{is_closed, retry_queues};
 use crate::links::groups::Ends;
 
 /// Number of groups created concurrently.
@@ -55,6 +55,8 @@ pub(super) struct GroupCreation<'a> {
     ends: &'a Ends,
     link: &'a Name,
     target: &'a Name,
+    /// Full names of groups that count as missing where they are closed, because a stream has created them there.
+    replaceable: BTreeSet<String>,
     /// Brokers of the target whose groups were read, with the reason if that failed.
     read: BTreeMap<String, Option<String>>,
     settings: Option<SourceSettings>,
@@ -62,7 +64,7 @@ pub(super) struct GroupCreation<'a> {
 
 #[derive(Default)]
 struct SourceSettings {
-    /// Settings by full name. If brokers differ, those of the first by name.
+    /// Settings by full name. If brokers differ, those of the first by name at which the group is open.
     groups: BTreeMap<String, Value>,
     /// Reason why the settings of some groups are missing.
     missing: Option<String>,
@@ -76,8 +78,8 @@ struct Failure {
 }
 
 impl<'a> GroupCreation<'a> {
-    pub(super) fn new(ends: &'a Ends, link: &'a Name, target: &'a Name) -> Self {
-        Self { ends, link, target, read: BTreeMap::new(), settings: None }
+    pub(super) fn new(ends: &'a Ends, link: &'a Name, target: &'a Name, replaceable: BTreeSet<String>) -> Self {
+        Self { ends, link, target, replaceable, read: BTreeMap::new(), settings: None }
     }
 
     /// Creates the missing ones among these groups. Returns the reason for each group that cannot be created.
@@ -129,8 +131,9 @@ impl<'a> GroupCreation<'a> {
     }
 
     async fn read_target(&self, broker: &str, present: &mut BTreeSet<BrokerGroup>) -> Result<(), Error> {
-        let groups = self.ends.target.groups(broker).await?.into_keys();
-        let own = groups.filter_map(|full| self.ends.target_names.own(&full));
+        let groups = self.ends.target.groups(broker).await?.into_iter();
+        let groups = groups.filter(|(full, usage)| *usage == GroupUse::Open || !self.replaceable.contains(full));
+        let own = groups.filter_map(|(full, _)| self.ends.target_names.own(&full));
         present.extend(own.map(|group| (broker.to_owned(), group)));
         Ok(())
     }
@@ -171,7 +174,9 @@ impl SourceSettings {
             match ends.source.group_settings(broker).await {
                 Ok(groups) => {
                     for (group, of_group) in groups {
-                        settings.groups.entry(group).or_insert(of_group);
+                        if settings.groups.get(&group).is_none_or(|first| is_closed(first) && !is_closed(&of_group)) {
+                            settings.groups.insert(group, of_group);
+                        }
                     }
                 }
                 Err(error) => {

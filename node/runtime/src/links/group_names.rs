@@ -36,7 +36,13 @@ pub fn is_kept(link: &Link, group: &str) -> bool {
 
 /// False for groups of brokers, and for those of drills.
 pub(super) fn is_of_application(group: &str) -> bool {
-    check_group(group).is_ok() && !SYSTEM_GROUPS.contains(&group) && !group.starts_with(drills::PREFIX)
+    check_group(group).is_ok() && !is_reserved(group)
+}
+
+/// True for valid names that brokers or drills use.
+#[must_use]
+pub fn is_reserved(group: &str) -> bool {
+    SYSTEM_GROUPS.contains(&group) || group.starts_with(drills::PREFIX)
 }
 
 /// Converts names of one instance. Changes nothing if its groups are in no namespace.

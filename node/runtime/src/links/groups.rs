@@ -107,6 +107,8 @@ pub struct Comparison {
     pub missing: Vec<RequestError>,
     /// First partition of each target queue that was compared.
     pub compared: BTreeSet<PartitionId>,
+    /// Groups that were not compared in a topic, because they show the progress of a stream there.
+    pub left_out: BTreeSet<GroupTopic>,
 }
 
 /// Clients of both instances of a copy direction.
@@ -178,6 +180,8 @@ pub struct Scope<'a> {
     pub includes: &'a (dyn Fn(&Partition) -> bool + Sync),
     /// A single group; `None` for all that the link selects.
     pub group: Option<&'a str>,
+    /// Offsets that are the progress of streams: see [`stream_groups`](super::stream_groups).
+    pub left_out: &'a BTreeSet<GroupTopic>,
 }
 
 impl Scope<'_> {
@@ -265,11 +269,8 @@ pub async fn look(
     alone.retain(|(place, _)| is_known(place));
     let missing = missing_sources.into_values().chain(missing_targets.into_values()).collect();
     let names = &ends.source_names;
-    let shown = scope.view.streams.values().filter_map(|stream| names.own(stream.spec.consumer_group.as_deref()?));
-    // Groups that only display the progress of streams.
-    let shown: BTreeSet<String> = shown.collect();
     let mut selected: BTreeMap<String, Offsets> = names.of_groups(committed);
-    selected.retain(|group, _| scope.selects(group) && !shown.contains(group));
+    selected.retain(|group, _| scope.selects(group));
     // Groups that pop have committed more than they have consumed.
     let popped = selected
         .iter()
@@ -316,8 +317,9 @@ pub async fn look(
         }
         looks.extend(of_group);
     }
+    looks.retain(|place, _| !scope.left_out.contains(place));
     let compared = parts.values().filter_map(|parts| parts.first()).map(|first| first.id.clone()).collect();
-    Ok(Comparison { groups: looks, missing, compared })
+    Ok(Comparison { groups: looks, missing, compared, left_out: scope.left_out.clone() })
 }
 
 /// Offsets of all groups of an instance by their full names, and the errors of brokers that did not return theirs.

@@ -17,7 +17,7 @@
 
 mod plan;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,7 @@ use crate::links::offsets::{Proof, write_offsets};
 use crate::links::pops::Pops;
 use crate::links::rounds;
 use crate::links::shared_queues::SharedQueues;
+use crate::links::stream_groups::{StreamGroups, named_at};
 use crate::links::turns::Turns;
 use crate::links::written_offsets::{Changes, Corrector, commit, written};
 use crate::proposer::Proposer;
@@ -78,6 +79,7 @@ struct SyncState {
     pops: Pops,
     noted: Notes,
     known: KnownGroups,
+    of_streams: StreamGroups,
     turns: Turns,
     idle: IdleGroups,
     shared: SharedQueues,
@@ -197,13 +199,14 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     async fn visit(&self, memory: &mut SyncState) -> Result<Option<RequestError>, RequestError> {
         let (link, (_, target)) = (self.link, self.way);
         let includes = |partition: &Partition| partition.owner == Some(self.keeping.me);
-        let scope = Scope { view: self.view, link, way: self.way, includes: &includes, group: None };
         let mut streams = self.view.streams_of_link(&link.spec.name);
         if !streams.any(|stream| self.view.partitions_of(stream.id).any(|(_, partition)| includes(partition))) {
             memory.turns.waiting.clear();
             return Ok(None);
         }
         let (ends, began) = (Ends::connect(&self.keeping.instances, self.way).await?, Instant::now());
+        let left_out = &memory.of_streams.left_out(&ends, self.view, link, self.way.0).await;
+        let scope = Scope { view: self.view, link, way: self.way, includes: &includes, group: None, left_out };
         let comparison = look(&ends, &scope, &mut memory.translator, Some(&mut memory.pops)).await?;
         let looks = &comparison.groups;
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
@@ -248,7 +251,12 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let mut due: Vec<(&str, Due<'_>)> = due.into_iter().collect();
         due.sort_by_key(|(group, _)| memory.turns.rank(group));
         memory.turns.waiting = due.iter().map(|(group, _)| (*group).to_owned()).collect();
-        let mut creation = GroupCreation::new(&ends, &link.spec.name, target);
+        // A stream may have taken the name before the link brought the group.
+        let mut replaceable: BTreeSet<String> = named_at(self.view, target).into_keys().map(str::to_owned).collect();
+        for (place, _) in looks.iter().filter(|(_, look)| look.is_present) {
+            replaceable.remove(&ends.target_names.full(&place.group));
+        }
+        let mut creation = GroupCreation::new(&ends, &link.spec.name, target, replaceable);
         let mut due = due.into_iter().peekable();
         while due.peek().is_some() && began.elapsed() < TURN {
             let batch: Vec<_> = due.by_ref().take(BATCH).collect();

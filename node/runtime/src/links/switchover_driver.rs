@@ -26,10 +26,10 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::connections::{ClientPool, Purpose};
-use crate::links::client_with_masters;
 use crate::links::delayed::deliver::Giving;
 use crate::links::fence::Fence;
 use crate::links::opening::OpenedBrokers;
+use crate::links::{bus_topics, client_with_masters};
 use crate::proposer::Proposer;
 use crate::queue_life;
 
@@ -230,7 +230,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         writable: bool,
     ) -> Result<Vec<Arc<str>>, String> {
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
-        let topics: Vec<String> = topics_at(view, link, at).into_iter().collect();
+        let topics = Vec::from_iter(if writable { all_topics_at(view, link, at) } else { topics_at(view, link, at) });
         for _ in 0..MAXIMUM_CHECKS {
             let changes = shares(&masters, &topics)
                 .map(|(master, topics)| client.set_writable(master, topics, writable, move || self.is_current(link)));
@@ -267,11 +267,24 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             }
         });
         // Ordered, so that the error is the same at each attempt.
-        let ends = ends.buffered(ENDS_CONCURRENCY).try_collect().await?;
+        let mut ends = ends.buffered(ENDS_CONCURRENCY).try_collect().await?;
+        let known = arrivals.as_ref().filter(|arrivals| arrivals.step == operation.since);
+        keep_first_ends(&mut ends, known, &parts, &bus_topics::at(view, from));
         expect_drained(operation, from, &parts, ends, arrivals)?;
         // Last, because it takes a request for each topic.
         expect_all_queues(&client, view, link, from).await
     }
+}
+
+/// Keeps the ends that open topics had at the first check. They never become quiet, and are copied later as well.
+fn keep_first_ends(
+    ends: &mut BTreeMap<PartitionId, i64>,
+    known: Option<&Arrivals>,
+    parts: &Parts<'_>,
+    open: &BTreeSet<String>,
+) {
+    let ids = parts.iter().filter(|(_, _, queue)| open.contains(&*queue.topic)).map(|(id, ..)| *id);
+    ends.extend(ids.filter_map(|id| Some((id.clone(), *known?.ends.get(id)?))));
 }
 
 /// Checks that every queue of the topics is copied. Discovery may not have looked since a queue was added or came back.
@@ -349,8 +362,15 @@ pub(super) fn shares<'a>(
     masters.iter().flat_map(move |master| topics.chunks(share).map(move |topics| (master, topics)))
 }
 
-/// Full names of a link's topics at one of its instances that producers use. Brokers always write dead letters.
+/// Full names of the topics that a link closes at one of its instances. Those of buses stay open.
+#[must_use]
 pub fn topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
+    &all_topics_at(view, link, at) - &bus_topics::at(view, at)
+}
+
+/// Full names of a link's topics at one of its instances that producers use. Brokers always write dead letters.
+#[must_use]
+pub fn all_topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
     let sources = view.selected_streams_from(link, at).map(|stream| stream.spec.source.topic.clone());
     let targets =
         view.selected_streams_from(link, link.other_instance(at)).map(|stream| stream.spec.target.topic.clone());

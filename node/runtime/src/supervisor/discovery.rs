@@ -40,6 +40,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connections::{ClientPool, Purpose};
+use crate::links::bus_topics;
 use crate::proposer::Proposer;
 use crate::queue_life;
 use crate::status::StatusBoard;
@@ -247,6 +248,7 @@ async fn find<P: Proposer>(
     let role = match of_link {
         // Brokers refuse dead letters of their consumers if the topic is closed.
         Some(_) if target.topic.starts_with(DEAD_LETTER_PREFIX) => TopicRole::Primary,
+        Some(_) if bus_topics::at(view, &target.instance).contains(&target.topic) => TopicRole::Primary,
         Some(link) if link.is_closed(&target.instance) => TopicRole::Standby,
         None if !stream.writes_closed_topics => TopicRole::OfStream,
         _ => TopicRole::Primary,

@@ -7,7 +7,8 @@
 //!
 //! A consumer that used such a group would continue at the stream's position and skip messages. So the group is created
 //! closed for consumers. An open group belongs to somebody else, and nothing is written to it. This is checked once a
-//! minute as well.
+//! minute as well. Before the first write, other brokers and linked instances are checked too: see
+//! [`stream_groups`](crate::links::stream_groups).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,13 +20,16 @@ use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_replication::lease::Lease;
+use causeway_replication::namespace;
 use causeway_rocketmq::{Client, GroupUse, Queue};
 use futures::StreamExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::connections::{ClientPool, Purpose};
+use crate::links::group_names::is_reserved;
 use crate::links::offsets::rounds;
+use crate::links::stream_groups::{Taken, of_applications};
 
 /// Interval of writes. Consumers commit as often.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -124,6 +128,10 @@ fn wanted(view: &State, me: NodeId) -> BTreeMap<Shelf, Wanted> {
     let streams = view.streams.values().filter(|stream| !view.uses_grpc(&stream.spec.source.instance));
     let streams = streams.filter_map(|stream| Some((stream, stream.spec.consumer_group.as_ref()?)));
     for (stream, group) in streams {
+        // Earlier releases accepted these names.
+        if is_reserved(&namespace::shown(view, stream.spec.source.instance.as_str(), group)) {
+            continue;
+        }
         let (whole, at_once) = match Part::of(view, stream, me) {
             Part::First => (true, true),
             Part::Further => (true, false),
@@ -221,9 +229,9 @@ pub async fn keep(view: watch::Receiver<Arc<State>>, me: NodeId, lease: Lease, i
             let due = shelves.entry(shelf.clone()).or_default().due(&wanted, now);
             (!due.offsets.is_empty()).then_some((shelf, due))
         });
-        let (due, instances): (Vec<_>, _) = (due.collect(), &instances);
+        let (due, instances, latest): (Vec<_>, _, _) = (due.collect(), &instances, &*latest);
         let visits = futures::stream::iter(due).map(|(shelf, due)| async move {
-            let done = visit(instances, &shelf, due).await;
+            let done = visit(instances, latest, &shelf, due).await;
             (shelf, done)
         });
         let done: Vec<_> = visits.buffer_unordered(BROKERS_AT_ONCE).collect().await;
@@ -234,12 +242,21 @@ pub async fn keep(view: watch::Receiver<Arc<State>>, me: NodeId, lease: Lease, i
 }
 
 /// Writes offsets to one broker, until all are written or the timeout ends.
-async fn visit(instances: &Arc<ClientPool>, Shelf { instance, network, broker }: &Shelf, due: Due) -> Done {
+async fn visit(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    Shelf { instance, network, broker }: &Shelf,
+    due: Due,
+) -> Done {
     let way = InstanceRoute { instance, network: network.as_ref() };
     let (until, mut done) = (Instant::now() + REQUEST_TIMEOUT, Done::default());
     let begin = async {
         let client = instances.connect(way, Purpose::Lookup).await.map_err(|error| error.to_string())?;
-        own(&client, broker, &due.groups, &mut done).await.map_err(|error| error.to_string())?;
+        if !due.groups.is_empty() {
+            let present = client.groups(broker).await.map_err(|error| error.to_string())?;
+            let taken = of_applications(instances, view, way, &unproven(&due.groups, &present)).await;
+            own(&client, broker, &due.groups, (&present, &taken), &mut done).await;
+        }
         Ok::<_, String>(client)
     };
     let late = || format!("the broker did not answer within {} s", REQUEST_TIMEOUT.as_secs());
@@ -275,38 +292,50 @@ async fn visit(instances: &Arc<ClientPool>, Shelf { instance, network, broker }:
     done
 }
 
+/// Groups that a broker lacks or has closed, and that may be open elsewhere.
+fn unproven<'a>(groups: &'a BTreeMap<String, bool>, present: &BTreeMap<String, GroupUse>) -> BTreeSet<&'a str> {
+    let unproven = groups.iter().filter(|(group, was_seen)| match present.get(*group) {
+        Some(GroupUse::Open) => false,
+        Some(GroupUse::Closed) => !**was_seen,
+        None => true,
+    });
+    unproven.map(|(group, _)| group.as_str()).collect()
+}
+
+/// Reason why a group is neither written nor created at a broker. `present` is its state there.
+fn refusal(group: &str, present: Option<&GroupUse>, taken: &Taken) -> Option<String> {
+    if present == Some(&GroupUse::Open) || taken.groups.contains(group) {
+        return Some(OPEN.to_owned());
+    }
+    let why = taken.unknown.as_ref().filter(|_| present.is_none())?;
+    Some(format!("the group is not created while an application may have it elsewhere: {why}"))
+}
+
 /// Checks that nobody consumes with these groups, and creates missing ones.
 async fn own(
     client: &Client,
     broker: &str,
     groups: &BTreeMap<String, bool>,
+    (present, taken): (&BTreeMap<String, GroupUse>, &Taken),
     done: &mut Done,
-) -> Result<(), causeway_rocketmq::Error> {
-    if groups.is_empty() {
-        return Ok(());
-    }
-    let present = client.groups(broker).await?;
+) {
     for (group, was_seen) in groups {
-        match present.get(group) {
-            Some(GroupUse::Closed) => {}
-            Some(GroupUse::Open) => {
-                done.refused.insert(group.clone(), OPEN.to_owned());
-                continue;
-            }
-            None => {
-                if let Err(error) = client.create_closed_group(broker, group).await {
-                    let why = "an administrator of the source can, closed for consumers";
-                    done.refused.insert(group.clone(), format!("the group cannot be created ({error}); {why}"));
-                    continue;
-                }
-            }
+        if let Some(why) = refusal(group, present.get(group), taken) {
+            done.refused.insert(group.clone(), why);
+            continue;
+        }
+        if !present.contains_key(group)
+            && let Err(error) = client.create_closed_group(broker, group).await
+        {
+            let why = "an administrator of the source can, closed for consumers";
+            done.refused.insert(group.clone(), format!("the group cannot be created ({error}); {why}"));
+            continue;
         }
         if !was_seen && let Err(error) = client.create_retry_topic(broker, group, 1).await {
             tracing::debug!(%broker, %group, %error, "mqadmin may not find the group: it has no topic for retries");
         }
         done.owned.push(group.clone());
     }
-    Ok(())
 }
 
 /// Reason shown for a group that others may consume with.
@@ -349,6 +378,26 @@ mod tests {
         assert_eq!((offsets(&view, 1), offsets(&view, 2)), (vec![(0, 3), (1, 15)], vec![]));
         view.partitions.insert(lane, Partition { checkpoint: None, ..first });
         assert_eq!(offsets(&view, 1), [(1, 15)], "nothing is known of one lane");
+    }
+
+    #[test]
+    fn groups_of_brokers_and_drills_are_not_written() {
+        for group in ["DRILL-billing", "CID_DefaultHeartBeatSyncerTopic"] {
+            let mut view = with_group();
+            view.streams.get_mut(&name("orders")).unwrap().spec.consumer_group = Some(group.to_owned());
+            assert_eq!(offsets(&view, 1), [], "{group}");
+        }
+    }
+
+    #[test]
+    fn a_group_that_is_or_may_be_open_elsewhere_is_not_created() {
+        let open = Taken { groups: ["billing".to_owned()].into(), unknown: None };
+        let unknown = Taken { unknown: Some("qingdao does not answer".to_owned()), ..Taken::default() };
+        let states = [None, Some(&GroupUse::Closed), Some(&GroupUse::Open)];
+        let refused = |taken: &Taken| states.map(|present| refusal("billing", present, taken).is_some());
+        assert_eq!(refused(&Taken::default()), [false, false, true]);
+        assert_eq!(refused(&open), [true; 3]);
+        assert_eq!(refused(&unknown), [true, false, true]);
     }
 
     #[test]

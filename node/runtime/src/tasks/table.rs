@@ -37,6 +37,10 @@ pub const CREDENTIAL_RENEWAL: Restarted = Restarted {
     effect: "credentials of instances are not renewed: connections fail once they expire",
 };
 
+/// Opens topics of buses that a link has closed.
+pub const BUS_TOPICS: Restarted =
+    Restarted { name: "bus_topics", effect: "topics of buses that a link has closed stay closed" };
+
 /// Finds queues of source topics and creates target topics.
 pub const DISCOVERY: Restarted = Restarted { name: "discovery", effect: "new streams and new queues are not copied" };
 

@@ -1,6 +1,7 @@
 //! Links between real clusters: topics, consumer groups, users, drills, and the move of producers and consumers.
 
 mod access_control;
+mod buses;
 mod delayed;
 mod drift;
 mod drills;
@@ -13,6 +14,7 @@ mod queues;
 mod sites;
 mod source_of_4_9;
 mod switchover;
+mod teams;
 mod topics;
 
 use causeway_tests::link::{GROUPS, LINK, READINESS, STATUS_TIMEOUT, check, link, wait};

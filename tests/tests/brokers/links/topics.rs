@@ -11,6 +11,7 @@ use causeway_tests::scenario::Topic;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::{Value, json};
 
+use super::teams::expect_groups_safe_from_streams;
 use super::{GROUPS, LINK, link, wait};
 
 /// Topics that exist before the link.
@@ -91,7 +92,7 @@ fn a_link_copies_every_topic_and_new_ones() {
 
 #[test]
 fn consumers_continue_at_the_target_after_their_last_commit() {
-    let fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
+    let mut fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
     let consumed = java::consume(&fixture.source.access(), SOURCE, "billing", "number", Some(70));
     let committed: Vec<i64> =
         (0..QUEUES).map(|queue| fixture.source.admin().group_offset(0, "billing", SOURCE, queue).unwrap()).collect();
@@ -133,4 +134,6 @@ fn consumers_continue_at_the_target_after_their_last_commit() {
     assert!(printed.contains("in 2 queues of target"), "{printed}");
     let again = java::consume(&fixture.target.access(), SOURCE, "billing", "number", None);
     assert_eq!(again.len(), left.len(), "a rehearsal leaves nothing behind");
+
+    expect_groups_safe_from_streams(&mut fixture);
 }

@@ -9,10 +9,13 @@ use crate::links::drift::{Difference, Remedy, Setting, absence};
 /// Number of queues over which brokers spread the retries of a group.
 pub(super) const RETRY_QUEUES: &str = "retryQueueNums";
 
+/// False if brokers refuse the consumers of a group.
+const MAY_CONSUME: &str = "consumeEnable";
+
 /// Settings that brokers and proxies use, with the consequence of a difference. The others concern a single broker or
 /// are unused.
 const SETTINGS: [(&str, &str); 7] = [
-    ("consumeEnable", "its consumers get nothing where this is false"),
+    (MAY_CONSUME, "its consumers get nothing where this is false"),
     ("consumeBroadcastEnable", "consumers that broadcast are refused where this is false"),
     ("consumeMessageOrderly", "consumers of proxies are given messages in their order only where this is true"),
     ("groupRetryPolicy", "messages that fail come again after other times"),
@@ -62,6 +65,12 @@ fn reported(value: &Value) -> Value {
         }
         _ => value.clone(),
     }
+}
+
+/// True if a group is closed to consumers.
+#[must_use]
+pub fn is_closed(settings: &Value) -> bool {
+    settings.get(MAY_CONSUME) == Some(&Value::Bool(false))
 }
 
 /// Number of queues that the group's retry topic needs.

@@ -7,7 +7,8 @@ use causeway_core::link::Link;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
-use crate::links::drift::{DriftReport, unreported};
+use crate::links::drift::DriftReport;
+use crate::links::drift::group_selection::consumed;
 use crate::links::groups::Ends;
 
 /// Removes differences of groups that have not consumed any topic of the link.
@@ -22,12 +23,8 @@ pub async fn keep_own_groups(
 ) -> Result<(), RequestError> {
     let streams = view.selected_streams_from(link, &link.primary);
     let topics: BTreeSet<&str> = streams.map(|stream| stream.spec.source.topic.as_str()).collect();
-    let mut own = BTreeSet::new();
-    for broker in &ends.source_brokers {
-        let committed = ends.source.committed_offsets(broker).await.map_err(unreported(&link.primary))?;
-        let of_link = committed.into_iter().filter(|committed| topics.contains(committed.topic.as_str()));
-        own.extend(of_link.filter_map(|committed| ends.source_names.own(&committed.group)));
-    }
-    look.differences.retain(|found| found.setting.kind != Kind::Group || own.contains(&found.setting.of));
+    let mut own = consumed((&ends.source, &link.primary), &ends.source_names, &ends.source_brokers).await?;
+    own.retain(|_, consumed| consumed.iter().any(|topic| topics.contains(topic.as_str())));
+    look.differences.retain(|found| found.setting.kind != Kind::Group || own.contains_key(&found.setting.of));
     Ok(())
 }

@@ -1,6 +1,9 @@
 //! Computes how far a group can move at the target, or why it stays.
 
+use std::collections::BTreeSet;
+
 use causeway_core::error_code::ErrorCode;
+use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
@@ -8,6 +11,7 @@ use causeway_replication::rocketmq::TargetQueue;
 use futures::StreamExt as _;
 
 use super::{CONCURRENCY, SyncState, Visitor};
+use crate::connections::known_brokers::aliases;
 use crate::links::groups::{Ends, TargetOffsets, TopicQueue};
 use crate::links::idle_groups::End;
 use crate::links::offset_policy::Judgement;
@@ -124,7 +128,51 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     }
 
     fn is_copied_back(&self, place: &TopicQueue) -> bool {
-        let is_source = |end: &Endpoint| end.instance == *self.way.1 && end.topic == place.topic;
-        self.view.streams.values().any(|stream| is_source(&stream.spec.source))
+        let streams = self.view.streams_from(&self.link.spec.name, self.way.0).map(|stream| &stream.spec);
+        let mut into_place = streams.filter(|spec| spec.target.topic == place.topic);
+        into_place.any(|spec| is_copied(self.view, &spec.target, &spec.source))
+    }
+}
+
+/// True if streams copy one topic into another, directly or through further topics.
+fn is_copied(view: &State, from: &Endpoint, to: &Endpoint) -> bool {
+    let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
+    while let Some(end) = next.pop() {
+        let instances = aliases(view, &end.instance);
+        let is_same = |other: &Endpoint| other.topic == end.topic && instances.contains(&other.instance);
+        if is_same(to) {
+            return true;
+        }
+        let readers = view.streams.values().map(|stream| &stream.spec).filter(|spec| is_same(&spec.source));
+        next.extend(readers.map(|spec| &spec.target).filter(|target| seen.insert(*target)));
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::two_streams::{name, with_a_link};
+
+    use super::*;
+
+    #[test]
+    fn a_stream_that_reads_the_standby_copies_back_only_if_its_messages_reach_the_source_topic() {
+        let end = |text: &str| {
+            let (instance, topic) = text.split_once('/').unwrap();
+            Endpoint { instance: name(instance), topic: topic.to_owned() }
+        };
+        let is_copied_back = |streams: &[(&str, &str)]| {
+            let mut view = with_a_link();
+            for (stream, (source, target)) in ["orders", "payments"].into_iter().zip(streams) {
+                let spec = &mut view.streams.get_mut(&name(stream)).unwrap().spec;
+                (spec.source, spec.target) = (end(source), end(target));
+            }
+            is_copied(&view, &end("hohhot/refunds"), &end("qingdao/refunds"))
+        };
+        assert!(!is_copied_back(&[]));
+        assert!(is_copied_back(&[("hohhot/refunds", "qingdao/refunds")]));
+        assert!(!is_copied_back(&[("hohhot/refunds", "qingdao/audit")]));
+        assert!(is_copied_back(&[("hohhot/refunds", "hohhot/audit"), ("hohhot/audit", "qingdao/refunds")]));
+        assert!(!is_copied_back(&[("hohhot/refunds", "hohhot/audit"), ("hohhot/audit", "hohhot/refunds")]));
     }
 }

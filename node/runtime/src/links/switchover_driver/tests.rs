@@ -51,6 +51,22 @@ async fn draining_ends_when_everything_is_copied_that_producers_could_send() {
 }
 
 #[test]
+fn events_of_a_bus_do_not_count_as_arrivals() {
+    let ids = [3, 4].map(|stream| PartitionId { stream: StreamId(stream), source: source(0).into() });
+    let (partition, now) = (partition_at(0), Instant::now());
+    let queues = ["orders", "events"].map(|topic| Queue { topic: topic.into(), broker: "a".into(), id: 0 });
+    let parts = ids.iter().zip(queues).map(|(id, queue)| (id, &partition, queue)).collect();
+    let ends = |end| ids.iter().map(|id| (id.clone(), end)).collect::<BTreeMap<_, _>>();
+    let first = Arrivals { step: Timestamp(1), began: now, ends: ends(4), since: now, is_over: false };
+    let seen = |known| {
+        let mut ends = ends(9);
+        keep_first_ends(&mut ends, known, &parts, &["events".to_owned()].into());
+        ends.into_values().collect::<Vec<_>>()
+    };
+    assert_eq!([seen(None), seen(Some(&first))], [[9, 9], [9, 4]]);
+}
+
+#[test]
 fn a_queue_that_is_found_late_is_waited_for() {
     let ids = [0, 1].map(|queue| PartitionId { stream: StreamId(3), source: source(queue).into() });
     let queue = |id| Queue { topic: "orders".into(), broker: "broker-a".into(), id };
