@@ -113,6 +113,13 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// The text of the fault without anything that can quote a message, for logs.
+    #[must_use]
+    pub fn cause(&self) -> String {
+        let text = self.to_string();
+        without_reason(&text).unwrap_or(&text).to_owned()
+    }
+
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -127,6 +134,21 @@ impl Fault {
             Self::Panicked { .. } | Self::StoredElsewhere { .. } => ErrorCode::RepeatedFailure,
         }
     }
+}
+
+/// Cuts a text before the reason why a record was refused, which can quote the message. None if it has no such reason.
+///
+/// Conditions are reported, stored and embedded in other sentences as text. All of them name the record as `source
+/// offset N`, and end with the reason after the next colon.
+#[must_use]
+pub fn without_reason(text: &str) -> Option<&str> {
+    const RECORD: &str = "offset ";
+    text.match_indices(RECORD).find_map(|(at, _)| {
+        let (before, rest) = text.split_at(at);
+        let (named, _) = rest.split_once(": ")?;
+        let is_record = before.ends_with("source ") && !named.contains(';');
+        text.get(..at.saturating_add(named.len())).filter(|_| is_record)
+    })
 }
 
 /// An operator's decision about a fault.

@@ -94,12 +94,19 @@ fn shown(site: &AppState, who: &Identity, view: &State, id: &ObjectId) -> Result
         version,
         created_at: view.catalog.created_at(id).unwrap_or_default(),
         settings: settings_of(view, &object),
-        status: readers.filter_map(|(id, reader)| status::of(view, id, reader)).collect(),
+        status: readers
+            .filter_map(|(id, reader)| status::of(view, id, reader))
+            .map(|status| seen_by(who, status))
+            .collect(),
         webhook_path: match &object {
             Object::Source(source) if who.role >= Role::Operator => site.context.buses.webhook_path(source),
             _ => None,
         },
     })
+}
+
+fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
+    if who.sees_messages() { status } else { status::without_events(status) }
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
@@ -190,8 +197,9 @@ async fn decide(
 }
 
 /// There are at most a few thousand, so the list has one page.
-async fn readers(site: Data<AppState>) -> Answer {
-    let items: Vec<ReaderStatus> = status::all(&site.context.cluster.view()).collect();
+async fn readers(site: Data<AppState>, who: Identity) -> Answer {
+    let items: Vec<ReaderStatus> =
+        status::all(&site.context.cluster.view()).map(|status| seen_by(&who, status)).collect();
     Ok(json(&List { items, next: None }))
 }
 

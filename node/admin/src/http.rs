@@ -13,6 +13,7 @@ pub(crate) mod paging;
 pub mod permission;
 pub(crate) mod quota;
 pub mod rate_limit;
+pub(crate) mod reasons;
 pub(crate) mod routing;
 pub mod scope;
 pub mod sessions;

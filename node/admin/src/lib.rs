@@ -43,5 +43,7 @@ mod docs_tests;
 mod openapi_tests;
 #[cfg(test)]
 mod scope_tests;
+#[cfg(test)]
+mod secret_tests;
 #[cfg(any(test, feature = "testing"))]
 pub mod tests;

@@ -23,7 +23,7 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::{language, routing};
+use crate::http::{language, reasons, routing};
 use crate::links;
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Row, Survey};
@@ -85,7 +85,11 @@ impl Watcher {
         while !self.site.looks.are_over() {
             let survey = current(&self.site);
             if self.sent.replace(survey.taken) != Some(survey.taken) {
-                let overview = overview(&self.site, &survey, &self.site.identity(&self.credentials)?, &self.query);
+                let who = self.site.identity(&self.credentials)?;
+                let mut overview = serde_json::json!(overview(&self.site, &survey, &who, &self.query));
+                if !who.sees_messages() {
+                    reasons::hide(&mut overview);
+                }
                 return Some(
                     ["event: overview\ndata: ", &language::written(self.language, &overview), "\n\n"].concat().into(),
                 );

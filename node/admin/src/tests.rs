@@ -148,6 +148,13 @@ impl FakeCluster {
         self.replica.lock().unwrap().state.clone()
     }
 
+    /// Changes the state in a way that no command of this build does.
+    pub fn alter(&self, change: impl FnOnce(&mut State)) {
+        let mut replica = self.replica.lock().unwrap();
+        change(&mut replica.state);
+        self.changed.send_replace(Arc::new(replica.state.clone()));
+    }
+
     pub fn apply(&self, command: Command) -> Outcome {
         let mut replica = self.replica.lock().unwrap();
         let outcome = replica.apply(command);

@@ -29,6 +29,10 @@ pub struct AuditRecord {
     pub previous: String,
     /// SHA-256 over the record and `previous`.
     pub hash: String,
+    /// True if `******` stands for a credential that an earlier release recorded. The node has checked `hash`, which
+    /// covers the record as it is stored.
+    #[serde(default, skip_serializing_if = "crate::change::is_default")]
+    pub redacted: bool,
 }
 
 impl AuditRecord {
@@ -38,13 +42,13 @@ impl AuditRecord {
         let Record { number, at, request, result, hash } = record.clone();
         let Request { user, address, action, subject, changes } = request;
         let (previous, hash) = (hex::encode(previous), hex::encode(hash));
-        Self { number, at, user, address, action, subject, changes, result, previous, hash }
+        Self { number, at, user, address, action, subject, changes, result, previous, hash, redacted: false }
     }
 
     /// True if the hash belongs to what the record says.
     #[must_use]
     pub fn is_intact(&self) -> bool {
-        let Self { number, at, user, address, action, subject, changes, result, previous, hash } = self.clone();
+        let Self { number, at, user, address, action, subject, changes, result, previous, hash, .. } = self.clone();
         let request = Request { user, address, action, subject, changes };
         let record = Record { number, at, request, result, hash: Hash::default() };
         read(&previous).is_some_and(|previous| hex::encode(record.digest(&previous)) == hash)

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use causeway_core::delivery::{ErrorsTolerance, RetryStrategy};
+use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::bus::{is_yes, yes};
 use crate::change::is_default;
 use crate::instance::SecretInput;
+use crate::json_text::{Members, text_of};
 use crate::stream::PlaceSettings;
-use crate::typed::text_of;
 
 /// The body of `POST /v1/rules` and `PUT /v1/rules/BUS/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +27,7 @@ pub struct PutRule {
     #[serde(default, skip_serializing_if = "is_default")]
     pub description: String,
     /// The event pattern, as text or as an object; every event when left out.
-    #[serde(default = "every_event", deserialize_with = "crate::typed::json_text")]
+    #[serde(default = "every_event", deserialize_with = "crate::json_text::required")]
     pub pattern: String,
     /// A disabled rule delivers nothing, and never delivers the events that arrive meanwhile; true when left out.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
@@ -57,7 +58,7 @@ impl PutRule {
 #[serde(deny_unknown_fields)]
 pub struct TargetSettings {
     /// Unique in its rule. A target keeps its position for as long as it keeps its id.
-    #[serde(deserialize_with = "crate::typed::json_text")]
+    #[serde(deserialize_with = "crate::json_text::required")]
     pub id: String,
     /// `http`, `rocketmq`, `kafka`, `postgresql` ...: `docs/guides/targets.md` lists them with their parameters.
     #[serde(rename = "type")]
@@ -115,9 +116,9 @@ fn one() -> u32 {
 }
 
 /// A topic or a bus.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(untagged, deny_unknown_fields, expecting = "write {instance: NAME, topic: TOPIC} or {bus: NAME}")]
+#[serde(untagged, deny_unknown_fields)]
 pub enum DeadLetterSettings {
     /// A RocketMQ topic; a missing one is created.
     Topic(PlaceSettings),
@@ -126,6 +127,21 @@ pub enum DeadLetterSettings {
         /// Its name.
         bus: String,
     },
+}
+
+/// A derived implementation would not ask for texts, so YAML would give it a number for the name `2026`.
+impl<'de> Deserialize<'de> for DeadLetterSettings {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let wrong = || D::Error::custom("write {instance: NAME, topic: TOPIC} or {bus: NAME}");
+        let mut members = BTreeMap::<String, String>::deserialize(deserializer).map_err(|_| wrong())?;
+        match ["instance", "topic", "bus"].map(|name| members.remove(name)) {
+            [Some(instance), Some(topic), None] if members.is_empty() => {
+                Ok(Self::Topic(PlaceSettings { instance, topic }))
+            }
+            [None, None, Some(bus)] if members.is_empty() => Ok(Self::Bus { bus }),
+            _ => Err(wrong()),
+        }
+    }
 }
 
 /// A constant, or a value that is made from each event. A secret is given as itself, as `secret:NAME`, or as `******`
@@ -147,6 +163,11 @@ pub enum ParameterSettings {
         #[serde(skip_serializing_if = "Option::is_none")]
         template: Option<String>,
     },
+    /// A constant that is sealed, for any parameter. Answers show `******`.
+    Secret {
+        /// The constant.
+        secret: String,
+    },
 }
 
 impl ParameterSettings {
@@ -166,6 +187,7 @@ impl fmt::Debug for ParameterSettings {
         formatter.write_str(match self {
             Self::Constant(_) => "CONSTANT",
             Self::Made { form, .. } => form,
+            Self::Secret { .. } => "SECRET",
         })
     }
 }
@@ -174,18 +196,27 @@ impl<'de> Deserialize<'de> for ParameterSettings {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         const FORMS: &str =
             "write a text, {path: PATH}, {template: TEXT} or {form: FORM, value: VALUE, template: TEXT}";
-        let mut members = match Value::deserialize(deserializer)? {
-            Value::Object(members) => members,
-            Value::Null | Value::Array(_) => return Err(serde::de::Error::custom(FORMS)),
-            constant => return Ok(Self::Constant(text_of(constant))),
+        let given = Box::<RawValue>::deserialize(deserializer)?;
+        let mut members: Members<'_> = match given.get().chars().next() {
+            Some('{') => serde_json::from_str(given.get()).map_err(D::Error::custom)?,
+            Some('n' | '[') => return Err(D::Error::custom(FORMS)),
+            _ => return text_of(&given).map(Self::Constant).map_err(D::Error::custom),
         };
-        let mut take = |name: &str| members.remove(name).filter(|value| !value.is_null()).map(text_of);
-        match (take("form"), take("path"), take("value"), take("template")) {
-            _ if !members.is_empty() => Err(serde::de::Error::custom(FORMS)),
+        let mut take = |name: &str| {
+            let value = members.remove(name).filter(|value| value.get() != "null");
+            value.map(text_of).transpose().map_err(D::Error::custom)
+        };
+        let secret = take("secret")?;
+        match (take("form")?, take("path")?, take("value")?, take("template")?) {
+            _ if !members.is_empty() => Err(D::Error::custom(FORMS)),
+            (None, None, None, None) => {
+                secret.map(|secret| Self::Secret { secret }).ok_or_else(|| D::Error::custom(FORMS))
+            }
+            _ if secret.is_some() => Err(D::Error::custom(FORMS)),
             (None, Some(path), None, None) => Ok(Self::of(Some("JSONPATH"), Some(path), None)),
             (None, None, value, Some(template)) => Ok(Self::of(Some("TEMPLATE"), value, Some(template))),
             (Some(form), None, value, template) => Ok(Self::of(Some(&form), value, template)),
-            _ => Err(serde::de::Error::custom(FORMS)),
+            _ => Err(D::Error::custom(FORMS)),
         }
     }
 }
@@ -261,6 +292,7 @@ mod tests {
             (json!({ "form": "constant", "value": "a" }), json!("a")),
             (json!({ "path": "$.id" }), json!({ "form": "JSONPATH", "value": "$.id" })),
             (json!({ "form": "ORIGINAL" }), json!({ "form": "ORIGINAL" })),
+            (json!({ "secret": "a" }), json!({ "secret": "a" })),
             (
                 json!({ "value": { "v": "$.id" }, "template": { "id": "${v}" } }),
                 json!({ "form": "TEMPLATE", "value": "{\"v\":\"$.id\"}", "template": "{\"id\":\"${v}\"}" }),

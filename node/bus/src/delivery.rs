@@ -114,7 +114,7 @@ pub(crate) async fn run(run: &Run, bus: &BusSpec, rule: &RuleSpec, spec: &Target
         pattern,
         requests: Semaphore::new(usize::try_from(spec.concurrency.max(1)).unwrap_or(1)),
         pacer: Pacer::new(target.interval(), spec.events_per_second),
-        recorder: Recorder::new(bus, &rule.id.name, &spec.id, target.place()),
+        recorder: Recorder::new(bus, &rule.id.name, &spec.id, open::hide_secrets(&secrets, &target.place())),
         target,
         secrets,
     };

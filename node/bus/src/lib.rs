@@ -12,6 +12,7 @@
 //! `run` and `queue` (reading), `delivery` (a target), [`source`], [`trace`], [`settings`] (requests to objects).
 
 pub mod cloud_event;
+pub mod credentials;
 mod delivery;
 pub mod history;
 mod open;

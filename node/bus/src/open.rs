@@ -16,7 +16,11 @@ use causeway_targets::kinds::{Driver, Kind};
 use causeway_targets::parameters::{Fault, Parameters, Value};
 use zeroize::Zeroizing;
 
+use crate::credentials::{PART_PREFIX, Texts};
 use crate::{Buses, rocketmq_target};
+
+/// A shorter part of a credential, in bytes, is found in any text.
+const SHORTEST_PIECE: usize = 4;
 
 pub(crate) struct Opened {
     pub(crate) target: Box<dyn Target>,
@@ -29,7 +33,8 @@ pub(crate) struct Revealed<'a> {
     buses: &'a Buses,
     catalog: &'a Catalog,
     values: Vec<Value>,
-    secrets: Vec<Zeroizing<String>>,
+    /// Each with the name of its parameter.
+    secrets: Vec<(String, Zeroizing<String>)>,
     faults: Vec<Fault>,
 }
 
@@ -58,7 +63,7 @@ impl<'a> Revealed<'a> {
             },
         };
         let revealed = revealed.map_err(|error| self.refuse(error.code(), name, error)).ok()?;
-        self.secrets.push(revealed.clone());
+        self.secrets.push((name.to_owned(), revealed.clone()));
         Some(revealed)
     }
 
@@ -68,15 +73,31 @@ impl<'a> Revealed<'a> {
     }
 
     pub(crate) fn add(&mut self, kind: &Kind, parameters: &[Parameter]) {
-        for Parameter { key, form, value, template } in parameters {
+        for Parameter { key, form, value, template } in
+            parameters.iter().filter(|each| !each.key.starts_with(PART_PREFIX))
+        {
             let Some(known) = kind.key(key) else {
                 self.refuse(ErrorCode::Unsupported, key, "this build does not know it");
                 continue;
             };
             let value =
                 value.as_ref().and_then(|value| self.reveal(&known.name, value)).filter(|value| !value.is_empty());
-            let value = value.or_else(|| template.as_deref().map(|template| inline_variables(template).into()));
-            self.values.push(Value { name: known.name, form: form.clone(), value, template: template.clone() });
+            let texts = Texts { value: value.as_deref().map(String::as_str), template: template.as_deref() };
+            let (value, template) = texts.replaced(&known.name, |part| {
+                let stored = parameters.iter().find(|each| each.key == part.key)?.value.as_ref()?;
+                let secret = self.reveal(&known.name, stored)?;
+                if part.reference().is_some() {
+                    return Some(part.with_secret(&secret));
+                }
+                // A server repeats the value without its quotes, and often without a scheme or a name before it.
+                let content = serde_json::from_str::<String>(&secret).unwrap_or_default();
+                let pieces = content.split("; ").filter_map(|each| Some(each.split_once([' ', '='])?.1));
+                let pieces = [content.as_str()].into_iter().chain(pieces.filter(|piece| piece.len() >= SHORTEST_PIECE));
+                self.secrets.extend(pieces.map(|piece| (known.name.clone(), piece.to_owned().into())));
+                Some(secret.to_string())
+            });
+            let value = value.or_else(|| template.as_deref().map(inline_variables)).map(Zeroizing::new);
+            self.values.push(Value { name: known.name, form: form.clone(), value, template });
         }
     }
 
@@ -111,8 +132,15 @@ impl<'a> Revealed<'a> {
         let (result, mut faults) = (read(&mut parameters), self.faults);
         parameters.faults.retain(|later| !faults.iter().any(|fault| fault.parameter == later.parameter));
         faults.append(&mut parameters.faults);
+        for (name, secret) in self.secrets.iter().filter(|(_, secret)| !secret.is_empty()) {
+            for fault in faults.iter_mut().filter(|fault| fault.parameter == *name) {
+                fault.message = fault.message.replace(secret.as_str(), Setting::MASK);
+            }
+        }
         match result {
-            Some(result) if faults.is_empty() => Ok((result, self.secrets)),
+            Some(result) if faults.is_empty() => {
+                Ok((result, self.secrets.into_iter().map(|(_, secret)| secret).collect()))
+            }
             _ => Err(faults),
         }
     }
@@ -163,6 +191,15 @@ pub(crate) fn for_run(buses: &Arc<Buses>, rule: &RuleId, id: &str) -> Result<Ope
     let spec = catalog.rules.get(rule).and_then(|rule| rule.spec.target(id));
     let spec = spec.ok_or_else(|| RequestError::new(ErrorCode::NoSuchObject, "the target is deleted"))?;
     target(buses, &catalog, spec).map_err(first_fault)
+}
+
+/// Replaces secrets in a text of a target by the mask, and makes it one line.
+pub(crate) fn hide_secrets(secrets: &[Zeroizing<String>], text: &str) -> String {
+    // Servers also repeat a path or a query, so the long parts of a secret address are hidden as well.
+    let addresses = secrets.iter().filter(|secret| secret.starts_with("http"));
+    let parts = addresses.flat_map(|url| url.split(['/', '?', '&', '=']).skip(3)).filter(|part| part.len() >= 12);
+    let secrets = secrets.iter().map(|secret| secret.as_str()).filter(|secret| !secret.is_empty());
+    crate::one_line(&secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)))
 }
 
 pub(crate) fn first_fault(faults: Vec<Fault>) -> RequestError {

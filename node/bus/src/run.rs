@@ -13,6 +13,7 @@ use causeway_replication::lease::LeaseGuard;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::{StopSignal, clock};
 
+use crate::status::cause;
 use crate::{Buses, one_line};
 
 /// Key of a problem that is not that of one queue.
@@ -140,7 +141,7 @@ impl Run {
     pub(crate) fn set_problem(&self, key: &str, code: ErrorCode, why: &str) {
         let (mut live, why) = (self.live(), one_line(why));
         if live.problems.is_empty() {
-            tracing::warn!(reader = %self.id, %code, why, "waits and retries");
+            tracing::warn!(reader = %self.id, %code, why = cause(Some(code), &why), "waits and retries");
         }
         let since = live.problems.get(key).map_or_else(clock::now, |problem| problem.since);
         live.problems.insert(key.to_owned(), Problem { code: code.number(), why, since });
@@ -156,7 +157,8 @@ impl Run {
     /// Ends the run at events that need a decision.
     pub(crate) fn stop_at(&self, at: Skip, event: Option<String>, why: &str) {
         let (code, why) = (ErrorCode::EventStopped, one_line(why));
-        tracing::error!(reader = %self.id, %code, queue = at.queue, offset = at.offsets.start, event, why, "stopped");
+        let (offset, cause) = (at.offsets.start, cause(Some(code), &why));
+        tracing::error!(reader = %self.id, %code, queue = at.queue, offset, event, why = cause, "stopped");
         let problem = Problem { code: code.number(), why, since: clock::now() };
         self.live().stop.get_or_insert(Stop { at, event, problem });
         self.end.stop();

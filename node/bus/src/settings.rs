@@ -11,7 +11,7 @@ use std::sync::Arc;
 use causeway_api::SecretInput;
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutSecret};
-use causeway_core::bus::{BusSpec, ConnectionSpec, DestinationSpec, SecretSpec, Setting};
+use causeway_core::bus::{BusSpec, ConnectionSpec, DestinationSpec, ObjectId, SecretSpec, Setting};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
@@ -21,13 +21,14 @@ use causeway_replication::namespace;
 use causeway_replication::topic_name::{self, Access};
 use causeway_rocketmq::AllowRule;
 use causeway_runtime::secrets::parse_reference;
-use causeway_targets::kinds::{Driver, KINDS, Kind, METHODS, Use};
+use causeway_targets::kinds::{Driver, KINDS, Kind, Known, METHODS, Use};
 pub use causeway_targets::parameters::Fault;
 
-pub use self::parameters::{secrets_in_clear, shown_parameters};
+pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
 pub use self::rule::{shown_rule, shown_target};
 pub use self::source::shown_source;
 use crate::Buses;
+use crate::credentials::masked_url;
 use crate::open::{Revealed, not_built};
 
 const MAXIMUM_DESCRIPTION: usize = 1_024;
@@ -158,7 +159,14 @@ impl<'a> Checker<'a> {
             self.refuse("queues", format_args!("a bus has 1 to {MAXIMUM_QUEUES} queues"));
         }
         let PutBus { queues, traces, .. } = *request;
-        self.end(name.zip(topic).map(|(name, topic)| BusSpec { name, description, topic, queues, traces }))
+        self.end(name.zip(topic).map(|(name, topic)| BusSpec {
+            name,
+            description,
+            topic,
+            queues,
+            traces,
+            extensions: Default::default(),
+        }))
     }
 
     /// # Errors
@@ -173,6 +181,12 @@ impl<'a> Checker<'a> {
         }
         let kept = before.map(|before| before.parameters.as_slice()).unwrap_or_default();
         let parameters = self.parameters("parameters", kind, &request.parameters, kept);
+        // An HTTP target has its own address.
+        if let Some(before) =
+            before.filter(|_| kind.name != "http" && !self.is_same_place(kind, &request.parameters, kept))
+        {
+            self.refuse_move("parameters", &ObjectId::Connection(before.name.clone()));
+        }
         for parameter in parameters.iter().filter(|each| kind.key(&each.key).is_some_and(|known| !known.is_shared)) {
             self.refuse(&format!("parameters.{}", parameter.key), "it belongs to a target, not to a connection");
         }
@@ -191,6 +205,7 @@ impl<'a> Checker<'a> {
             kind: kind.name.to_owned(),
             parameters,
             annotation,
+            extensions: Default::default(),
         }))
     }
 
@@ -204,14 +219,29 @@ impl<'a> Checker<'a> {
     pub fn destination(mut self, request: &PutDestination) -> Checked<DestinationSpec> {
         let (name, description) = (self.name("name", &request.name), self.description(&request.description));
         let connection = request.connection.as_ref().and_then(|name| self.name("connection", name));
-        let (url, method) = (self.setting("url", Use::Url, &request.url, None), request.method.clone());
+        let before = name.as_ref().and_then(|name| self.view.catalog.destinations.get(name)).map(|stored| &stored.spec);
+        let known = Known { name: "url".to_owned(), usage: Use::Url, is_shared: false };
+        let url = self.setting("url", &known, &request.url, false, before.map(|before| &before.url));
+        // The query may have a new token.
+        let place = |url: &Setting| self.clear(url).and_then(|url| url.split('?').next().map(str::to_owned));
+        if let Some(before) = before.filter(|before| url.as_ref().is_some_and(|url| place(url) != place(&before.url))) {
+            self.refuse_move("url", &ObjectId::Destination(before.name.clone()));
+        }
+        let method = request.method.clone();
         let mut revealed = Revealed::new(self.buses, &self.view.catalog);
         url.iter().for_each(|url| revealed.add_constant("url", url));
         revealed.add_constant("method", &Setting::Text(method.clone()));
         connection.iter().for_each(|name| revealed.add_connection("http", name));
         let read = revealed.read(|parameters| parameters.url("url").zip(parameters.choice("method", METHODS)));
         self.add_below("", read.err().unwrap_or_default());
-        self.end(name.zip(url).map(|(name, url)| DestinationSpec { name, description, url, method, connection }))
+        self.end(name.zip(url).map(|(name, url)| DestinationSpec {
+            name,
+            description,
+            url,
+            method,
+            connection,
+            extensions: Default::default(),
+        }))
     }
 
     /// # Errors
@@ -235,7 +265,7 @@ impl<'a> Checker<'a> {
                 before.map(|before| before.spec.value.clone())
             }
         };
-        self.end(name.zip(value).map(|(name, value)| SecretSpec { name, value }))
+        self.end(name.zip(value).map(|(name, value)| SecretSpec { name, value, extensions: Default::default() }))
     }
 
     /// Returns the rules without repetitions.
@@ -278,7 +308,7 @@ pub fn shown_connection(connection: &ConnectionSpec) -> PutConnection {
         name: connection.name.to_string(),
         kind: connection.kind.clone(),
         description: connection.description.clone(),
-        parameters: shown_parameters(&connection.parameters),
+        parameters: shown_parameters(&connection.kind, &connection.parameters),
     }
 }
 
@@ -287,7 +317,7 @@ pub fn shown_destination(destination: &DestinationSpec) -> PutDestination {
     PutDestination {
         name: destination.name.to_string(),
         description: destination.description.clone(),
-        url: destination.url.to_string(),
+        url: masked_url(destination.url.to_string()),
         method: destination.method.clone(),
         connection: destination.connection.as_ref().map(Name::to_string),
     }

@@ -92,6 +92,40 @@ pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> 
     })
 }
 
+/// A status for a user who may see no events.
+#[must_use]
+pub fn without_events(status: ReaderStatus) -> ReaderStatus {
+    let why = status.why.as_deref().map(|why| cause(status.code, why));
+    ReaderStatus { why, stop: status.stop.map(|stop| StopView { event: None, ..stop }), ..status }
+}
+
+/// The reason of a problem without anything that can quote an event, for viewers and for the log.
+///
+/// Reasons are stored as text, also by nodes of earlier releases. So a failed delivery keeps only what is known to be
+/// free of events: the status that begins an answer, and the beginning of a reason that has no answer.
+pub(crate) fn cause(code: Option<ErrorCode>, why: &str) -> String {
+    use ErrorCode::{DeliveryFailed, EventStopped, InstanceRefused, Malformed};
+    if !matches!(code, None | Some(DeliveryFailed | EventStopped | InstanceRefused | Malformed)) {
+        return why.to_owned();
+    }
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    let is_status =
+        |text: &&str| text.len() <= 8 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    let status = why.strip_prefix('[').and_then(|rest| rest.split_once(']')).map(|(status, _)| status);
+    let words: Vec<&str> = why.split([' ', ',']).collect();
+    match (status.filter(is_status), words.as_slice()) {
+        (Some(status), _) => format!("the answer is [{status}]; its text can quote an event, so only operators see it"),
+        (_, [address, "is", "unreachable:", ..]) if address.contains(':') => format!("{address} is unreachable"),
+        (_, ["no", "answer", "within", seconds, "s", ..]) if is_number(seconds) => {
+            format!("no answer within {seconds} s")
+        }
+        (_, [count, "events", "were", "gone", ..]) if is_number(count) => {
+            format!("{count} events were gone before they were read")
+        }
+        _ => "an event is not delivered; the reason can quote it, so only operators see it".to_owned(),
+    }
+}
+
 /// Adds the metrics of all readers. Only the leader calls this, so that a sum over nodes counts everything once.
 pub fn collect(page: &mut dyn Series, view: &State) {
     for status in all(view) {
@@ -119,5 +153,31 @@ pub fn collect(page: &mut dyn Series, view: &State) {
         ] {
             page.count(&names::BUS_STATE, &with(("state", word)), u64::from(status.state == state));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_keeps_the_status_of_an_answer_and_no_value() {
+        for (why, kept) in [
+            (r#"[22P02]invalid input syntax for type integer: "private""#, "[22P02]"),
+            ("[1062]Duplicate entry 'private' for key 'id', after 3 retries", "[1062]"),
+            ("[400]mapper_parsing_exception: Preview of field's value: 'private'", "[400]"),
+            ("ERR unknown command `private`", "not delivered"),
+            (r#""private one" cannot be set as a header"#, "not delivered"),
+            ("[private one] is no key", "not delivered"),
+            ("db.test:5432 is unreachable: private", "db.test:5432 is unreachable"),
+            ("no answer within 30 s, after 3 retries", "no answer within 30 s"),
+            ("7 events were gone before they were read", "7 events were gone"),
+        ] {
+            for code in [ErrorCode::DeliveryFailed, ErrorCode::EventStopped] {
+                let cause = cause(Some(code), why);
+                assert!(cause.contains(kept) && !cause.contains("private"), "{cause}");
+            }
+        }
+        assert_eq!(cause(Some(ErrorCode::NoSuchObject), "there is no secret a"), "there is no secret a");
     }
 }

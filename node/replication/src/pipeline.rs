@@ -274,7 +274,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             PartitionExit::Fault(fault) => {
                 let committed = timeout(self.job.settings.retry_timeout, self.commit_progress()).await;
                 committed.unwrap_or_else(|_| {
-                    tracing::warn!(%fault, "what was copied before a fault is not committed");
+                    tracing::warn!(fault = fault.cause(), "what was copied before a fault is not committed");
                     Ok(())
                 })
             }

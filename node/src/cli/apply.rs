@@ -15,17 +15,19 @@ use causeway_core::ids::InstanceIdentity;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::args::apply::{ApplyArguments, DeclaredFile, DeleteArguments};
+use crate::cli::audit::listed;
 use crate::cli::bus::Noun;
-use crate::cli::bus_files::PresentBuses;
+use crate::cli::bus_files::{PresentBuses, masked_settings};
 use crate::cli::declaration::{Declaration, Present};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::stream_text::query;
 use crate::cli::table::{Column, Table, Tone};
 use crate::cli::wait::{Goal, wait};
+use crate::cli::{Session, yaml};
 
 /// Kinds of objects in a file, in the order of their creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -170,7 +172,11 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
 /// # Errors
 /// [`Failure`].
 pub fn diff(session: &mut Session, file: &DeclaredFile) -> Result<Exit, Failure> {
-    let steps = steps(session, file)?;
+    let mut steps = steps(session, file)?;
+    for Step { kind, name, .. } in steps.extract_if(.., |step| step.changes.is_empty()) {
+        let kind = kind.word();
+        session.screen.remark(format!("the credentials of {kind} {name} are not compared: write secret:NAME"));
+    }
     show(session, &steps, false);
     Ok(if steps.is_empty() { Exit::Done } else { Exit::Failed })
 }
@@ -188,8 +194,7 @@ pub fn export(session: &mut Session) -> Result<Exit, Failure> {
         session.screen.json(&json!(declared));
         return Ok(Exit::Done);
     }
-    let text =
-        serde_saphyr::to_string(&declared).map_err(|error| Failure::new(ErrorCode::Internal, error.to_string()))?;
+    let text = yaml::to_string(&declared).map_err(|error| Failure::new(ErrorCode::Internal, error.to_string()))?;
     session.screen.raw(&text);
     Ok(Exit::Done)
 }
@@ -252,7 +257,7 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
         return Err(Failure::new(code, message).advise("nothing was deleted"));
     }
     let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT")]);
-    all.iter().for_each(|(kind, name)| table.row(vec!["delete".into(), format!("{} {name}", kind.word()).into()]));
+    all.iter().for_each(|(kind, name)| table.row(vec!["delete".into(), own(format!("{} {name}", kind.word())).into()]));
     let of_file = json!({ "applied": !arguments.change.dry_run, "changes": all.iter().map(|(kind, name)| json!({ "kind": kind, "name": name })).collect::<Vec<_>>() });
     let is_for_people = session.format != Format::Json;
     match (all.is_empty(), is_for_people) {
@@ -359,7 +364,14 @@ fn bus_steps(session: &Session, declared: &Declaration) -> Result<Vec<Step>, Fai
         .and_then(|allow| Step::new(Kind::AllowList, "of targets", Some(&listed), &json!({ "allow": allow })));
     let objects = declared.bus_objects().into_iter();
     let objects = objects.filter_map(|(noun, name, wanted)| {
-        Step::new(Kind::OfBus(noun), &name, present.find(noun, &name).as_ref(), &wanted)
+        let (kind, now, shown) = (Kind::OfBus(noun), present.find(noun, &name), masked_settings(wanted.clone()));
+        // The node does not show whether it has the credentials of the file, so they are sent again.
+        let version = now.as_ref().map(|(version, _)| *version);
+        let step = Step::new(kind, &name, now.as_ref(), &shown).or_else(|| {
+            let (changes, deleted_targets, body) = Default::default();
+            (shown != wanted).then_some(Step { kind, name, version, changes, deleted_targets, body })
+        });
+        step.map(|step| Step { body: wanted, ..step })
     });
     Ok(allow.into_iter().chain(objects).collect())
 }
@@ -436,8 +448,9 @@ fn show(session: &mut Session, steps: &[Step], applied: bool) {
     }
     let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT"), Column::left("CHANGES").wrapped()]);
     for step in steps {
-        let changes = step.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-        table.row(vec![step.verb().into(), format!("{} {}", step.kind.word(), step.name).into(), changes.into()]);
+        let changes =
+            if step.changes.is_empty() { "its credentials are sent again".to_owned() } else { listed(&step.changes) };
+        table.row(vec![step.verb().into(), own(format!("{} {}", step.kind.word(), step.name)).into(), changes.into()]);
         for id in &step.deleted_targets {
             table.note(format!("deletes target {id}, with the events that it has not delivered"), Tone::Bad);
         }

@@ -1,10 +1,13 @@
 //! `causeway audit ...`: shows the changes by users, and verifies the audit trail.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
 use causeway_api::audit::AuditRecord;
+use causeway_api::expected::reworded;
+use causeway_core::audit::Change;
 use causeway_core::format::time;
 use serde_json::{Value, json};
 
@@ -12,6 +15,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::args::audit::AuditCommand;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::language::own_around;
 use crate::cli::table::{Cell, Column, Table, Tone};
 
 /// Executes the command.
@@ -23,7 +27,7 @@ pub fn execute(session: &mut Session, command: &AuditCommand) -> Result<Exit, Fa
         AuditCommand::List { last } => list(session, *last),
         AuditCommand::Export => {
             for record in session.api.list("/v1/audit")? {
-                session.screen.line(record.to_string());
+                session.screen.verbatim(record.to_string());
             }
             Ok(Exit::Done)
         }
@@ -61,11 +65,22 @@ fn list(session: &mut Session, last: usize) -> Result<Exit, Failure> {
             record.address.into(),
             format!("{} {}", record.action, record.subject).trim_end().to_owned().into(),
             Cell::toned(&record.result, tone),
-            record.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ").into(),
+            listed(&record.changes).into(),
         ]);
     }
     session.screen.table(&table);
     Ok(Exit::Done)
+}
+
+/// Lists changes. Their fields and values are not translated.
+pub(super) fn listed(changes: &[Change]) -> String {
+    let shown = |change: &Change| {
+        if !change.after.is_empty() || change.before.is_empty() {
+            return change.to_string();
+        }
+        own_around([&change.field, &change.before], |[field, before]| format!("{field} no longer {before}"))
+    };
+    changes.iter().map(shown).collect::<Vec<_>>().join("; ")
 }
 
 /// Verifies the trail of the cluster, and that it continues an earlier export.
@@ -77,6 +92,14 @@ fn verify(session: &mut Session, file: Option<&Path>) -> Result<Exit, Failure> {
     if let Some(exported) = &exported {
         findings.extend(breaks(exported).into_iter().map(|found| format!("in the file: {found}")));
         findings.extend(between(exported, &kept));
+    }
+    let redacted = kept.iter().chain(exported.iter().flatten()).filter(|record| record.redacted);
+    let redacted: BTreeSet<u64> = redacted.map(|record| record.number).collect();
+    if !redacted.is_empty() {
+        let numbers = redacted.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+        session
+            .screen
+            .remark(format!("only a node can check the hashes of records with masked credentials: {numbers}"));
     }
     if session.format == Format::Json {
         session.screen.json(&json!({ "intact": findings.is_empty(), "records": kept.len(), "findings": findings }));
@@ -105,7 +128,7 @@ fn read(path: &Path) -> Result<Vec<AuditRecord>, Failure> {
     for (number, line) in (1_u64..).zip(BufReader::new(file).lines()) {
         let line = line.map_err(|error| unreadable(&error))?;
         let record = serde_json::from_str(&line).map_err(|error| {
-            unreadable(&format_args!("line {number} is no record of causeway audit export: {error}"))
+            unreadable(&format_args!("line {number} is no record of causeway audit export: {}", reworded(&error)))
         })?;
         records.push(record);
     }
@@ -117,7 +140,7 @@ fn read(path: &Path) -> Result<Vec<AuditRecord>, Failure> {
 
 /// Finds the first record that was changed or is missing. Later ones depend on it, so they are not reported.
 fn breaks(records: &[AuditRecord]) -> Option<String> {
-    if let Some(changed) = records.iter().find(|record| !record.is_intact()) {
+    if let Some(changed) = records.iter().find(|record| !record.redacted && !record.is_intact()) {
         return Some(format!("record {} was changed: its hash belongs to something else", changed.number));
     }
     let mut pairs = records.iter().zip(records.iter().skip(1));
@@ -129,6 +152,11 @@ fn breaks(records: &[AuditRecord]) -> Option<String> {
 /// Finds a gap or a contradiction between an export and the records in the cluster.
 fn between(exported: &[AuditRecord], kept: &[AuditRecord]) -> Option<String> {
     let last = exported.last()?;
+    // A masked record has no hash to check, so it is compared.
+    let differs = |record: &&AuditRecord| kept.iter().any(|own| own.number == record.number && own != *record);
+    if let Some(record) = exported.iter().filter(|record| record.redacted).find(differs) {
+        return Some(format!("record {} is another one in the cluster than in the file", record.number));
+    }
     let same = kept.iter().find(|record| record.number == last.number);
     match (same, kept.first()) {
         (Some(same), _) if same.hash == last.hash => None,
@@ -190,6 +218,9 @@ mod tests {
         }
         assert!(between(&whole[..3], &whole[4..]).unwrap().contains("an export is missing"));
         assert!(between(&whole, &whole[..3]).unwrap().contains("nothing from record 5"));
+        let mut disguised = trail(5);
+        (disguised[1].subject, disguised[1].redacted) = ("other".to_owned(), true);
+        assert!(breaks(&disguised).is_none() && between(&disguised, &whole).unwrap().starts_with("record 2 is"));
         let mut other = trail(5);
         other[2].hash = "0".repeat(64);
         assert!(between(&whole[..3], &other).unwrap().contains("another one in the cluster"));

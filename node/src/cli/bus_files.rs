@@ -2,6 +2,7 @@
 
 use causeway_api::SecretInput;
 use causeway_api::bus::{AllowList, ObjectView};
+use causeway_bus::credentials::{masked, masked_url};
 use causeway_bus::settings::secrets_in_clear;
 use causeway_core::error_code::ErrorCode;
 use serde_json::{Value, json};
@@ -81,6 +82,24 @@ impl Declaration {
         }
         Ok(())
     }
+}
+
+/// Settings of an object as a node would show them: with the mask in place of credentials in addresses and headers.
+#[must_use]
+pub fn masked_settings(mut settings: Value) -> Value {
+    if let Some(targets) = settings.get_mut("targets").and_then(Value::as_array_mut) {
+        targets.iter_mut().for_each(|target| *target = masked_settings(target.take()));
+    }
+    if let Some(Value::String(url)) = settings.get_mut("url") {
+        *url = masked_url(std::mem::take(url));
+    }
+    let kind = settings.get("type").and_then(Value::as_str).unwrap_or_default().to_owned();
+    for (key, value) in settings.get_mut("parameters").and_then(Value::as_object_mut).into_iter().flatten() {
+        if let Ok(written) = serde_json::from_value(value.clone()) {
+            *value = json!(masked(&kind, key, written));
+        }
+    }
+    settings
 }
 
 /// The objects of a cluster's buses with their versions.

@@ -125,8 +125,8 @@ pub const KINDS: &[Kind] = &[
         aliases: &["acs.rocketmq"],
         shared: &[],
         own: &[
-            key("instance", Use::Constant, &["InstanceId"]),
-            key("topic", Use::Constant, &[]),
+            key("instance", Use::Address, &["InstanceId"]),
+            key("topic", Use::Address, &[]),
             BODY,
             key("properties", Use::PerEvent, &[]),
             key("keys", Use::PerEvent, &[]),
@@ -162,7 +162,7 @@ pub const KINDS: &[Kind] = &[
         aliases: &["acs.api.destination"],
         shared: &[],
         own: &[
-            key("destination", Use::Constant, &["Name"]),
+            key("destination", Use::Address, &["Name"]),
             key("body", Use::PerEvent, &["BodyParameters"]),
             key("headers", Use::PerEvent, &["HeaderParameters"]),
             key("query", Use::PerEvent, &["QueryStringParameters"]),

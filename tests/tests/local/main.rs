@@ -1,6 +1,7 @@
 //! First tier: tests that need only Rust and a C compiler. `cargo test --workspace` runs them.
 
 mod architecture;
+mod bus_secrets;
 mod configuration;
 mod harness;
 mod nodes;

@@ -7,7 +7,7 @@ use crate::bus::{
     BusCommand, BusRefusal, Catalog, MAXIMUM_BYTES, MAXIMUM_OBJECTS, Object, ObjectId, Offsets, Origin, ReaderId,
     Setting, Stored,
 };
-use crate::codec;
+use crate::compat;
 use crate::instance::SecretReference;
 use crate::outcome::{Outcome, Refusal};
 use crate::state::{Entry, State, expect_version};
@@ -179,7 +179,8 @@ impl Catalog {
             Origin::Webhook(webhook) => Some(&webhook.token),
             _ => None,
         });
-        let settings = parameters.filter_map(|parameter| parameter.value.as_ref()).chain(tokens);
+        let urls = self.destinations.values().map(|destination| &destination.spec.url);
+        let settings = parameters.filter_map(|parameter| parameter.value.as_ref()).chain(tokens).chain(urls);
         let settings = settings.filter_map(|setting| match setting {
             Setting::Sealed(sealed) => Some(sealed.as_slice()),
             Setting::Text(_) | Setting::Secret(_) => None,
@@ -201,7 +202,8 @@ impl Catalog {
             Origin::Webhook(webhook) => Some(&mut webhook.token),
             _ => None,
         });
-        for setting in parameters.filter_map(|parameter| parameter.value.as_mut()).chain(tokens) {
+        let urls = self.destinations.values_mut().map(|destination| &mut Arc::make_mut(&mut destination.spec).url);
+        for setting in parameters.filter_map(|parameter| parameter.value.as_mut()).chain(tokens).chain(urls) {
             if let Setting::Sealed(sealed) = setting {
                 replace(sealed);
             }
@@ -224,8 +226,9 @@ fn changed_fixed_part(before: &Object, after: &Object) -> Option<&'static str> {
     }
 }
 
+/// Sizes are stored and decide refusals, so they are counted as nodes of version 6 count them.
 fn size(object: &Object) -> usize {
-    codec::encode(object).map_or(usize::MAX, |bytes| bytes.len())
+    compat::encode_oldest(object).map_or(usize::MAX, |bytes| bytes.len())
 }
 
 fn readers_of(object: &Object) -> Vec<ReaderId> {

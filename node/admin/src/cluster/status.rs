@@ -28,7 +28,7 @@ use crate::cluster::{nodes, upgrade};
 use crate::http::answer::{Answer, Error, json, takes_gzip};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::{language, routing};
+use crate::http::{language, reasons, routing};
 use crate::state::history::History;
 use crate::state::shared_status::Written;
 use crate::state::{AdminContext, AppState};
@@ -54,7 +54,7 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
         && query == StatusQuery::default()
         && let Some(written) = site.looks.status.get(&view, Instant::now(), write)
     {
-        return Ok(shared(&request, &written));
+        return Ok(shared(&request, &who, &written));
     }
     let mut answer = current();
     if !who.sees_everything() {
@@ -67,11 +67,12 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     Ok(json(&answer))
 }
 
-fn shared(request: &HttpRequest, written: &Written) -> HttpResponse {
+fn shared(request: &HttpRequest, who: &Identity, written: &Written) -> HttpResponse {
     let mut response = HttpResponse::Ok();
     response.content_type("application/json").insert_header((VARY, "Accept-Encoding"));
-    // Other languages are made from the plain text.
-    let may_compress = takes_gzip(request) && language::of(request) == Language::English;
+    // Other languages, and an answer without reasons, are made from the plain text.
+    let is_final = who.sees_messages() || !str::from_utf8(&written.json).is_ok_and(reasons::may_have_reasons);
+    let may_compress = takes_gzip(request) && language::of(request) == Language::English && is_final;
     match may_compress.then(|| written.gzip()).flatten() {
         Some(bytes) => response.insert_header((CONTENT_ENCODING, "gzip")).body(bytes),
         None => response.body(written.json.clone()),

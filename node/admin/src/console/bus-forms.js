@@ -122,19 +122,23 @@ async function typeFields(isWanted, existing) {
   const types = (await get("/v1/target-types")).items.filter(isOffered);
   const key = (parameter) =>
     Object.keys(existing?.parameters ?? {}).find((written) => isCalled(parameter, written)) ?? parameter.name;
+  // A value that is sealed as a whole stays so when it is replaced.
+  const isSealed = (parameter) => existing?.parameters?.[key(parameter)] === "******";
   const fields = types.flatMap((type) =>
     type.parameters
       .filter((parameter) => isWanted(parameter) && !parameter.name.endsWith("."))
       .map((parameter) => ({
         path: ["parameters", key(parameter)],
         label: parameter.name,
-        kind: parameter.is_secret
-          ? "secret"
-          : parameter.is_per_event || typeof existing?.parameters?.[key(parameter)] === "object"
-            ? "rule"
-            : parameter.name === "ca_certificate"
-              ? "area"
-              : "text",
+        written: parameter.is_secret ? undefined : (secret) => ({ secret }),
+        kind:
+          parameter.is_secret || isSealed(parameter)
+            ? "secret"
+            : parameter.is_per_event || typeof existing?.parameters?.[key(parameter)] === "object"
+              ? "rule"
+              : parameter.name === "ca_certificate"
+                ? "area"
+                : "text",
         short: true,
         unset: t("Default"),
         hint:

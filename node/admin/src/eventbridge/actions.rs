@@ -194,7 +194,11 @@ impl Action<'_> {
         let figures = status::figures(&self.site.context, &survey, clock::now());
         let mut value = shown(&view, stream, &survey.condition);
         if let Value::Object(members) = &mut value {
-            members.insert("DetailedStatus".to_owned(), details(&survey.condition, &figures));
+            let mut details = details(&survey.condition, &figures);
+            if !self.who.sees_messages() {
+                crate::http::reasons::hide(&mut details);
+            }
+            members.insert("DetailedStatus".to_owned(), details);
         }
         Ok(Some(value))
     }

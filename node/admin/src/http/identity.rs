@@ -41,7 +41,7 @@ impl Identity {
     /// A registered user.
     #[must_use]
     pub fn of(user: &User) -> Self {
-        let UserSpec { name, role, streams, topics } = user.spec.clone();
+        let UserSpec { name, role, streams, topics, .. } = user.spec.clone();
         Self::administrator(name).narrowed(role, Scope { streams, topics })
     }
 
@@ -70,6 +70,12 @@ impl Identity {
     #[must_use]
     pub fn sees_everything(&self) -> bool {
         self.scopes.is_empty()
+    }
+
+    /// True if the user may see the messages and events in scope, and texts that can quote them.
+    #[must_use]
+    pub fn sees_messages(&self) -> bool {
+        self.role >= Role::Operator
     }
 
     /// True if the user can use some topics only.

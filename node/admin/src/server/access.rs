@@ -5,8 +5,9 @@
 
 use std::time::Instant;
 
-use actix_web::body::{EitherBody, MessageBody};
+use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, ResponseError, web};
@@ -17,20 +18,24 @@ use causeway_bus::source::webhook;
 use crate::eventbridge::older_sdk;
 use crate::http::answer::Error;
 use crate::http::auth::{Credentials, address_of, owner, token_of};
-use crate::http::permission;
+use crate::http::identity::Identity;
+use crate::http::{permission, reasons};
 use crate::server::page;
 use crate::state::{AdminContext, AppState};
 use crate::users::{session, sign_on};
 
-/// Middleware that authenticates and authorises requests.
-pub(crate) async fn require_token<B: MessageBody>(
+/// Middleware that authenticates and authorises requests, and keeps quotes of messages from viewers.
+pub(crate) async fn require_token<B: MessageBody + 'static>(
     request: ServiceRequest,
     next: Next<B>,
-) -> Result<ServiceResponse<EitherBody<B>>, actix_web::Error> {
+) -> Result<ServiceResponse<BoxBody>, actix_web::Error> {
     let decision = if is_open(request.path()) { Ok(()) } else { decide(&request) };
+    let is_viewer = request.extensions().get::<Identity>().is_some_and(|who| !who.sees_messages());
     match decision {
-        Ok(()) => Ok(next.call(request).await?.map_into_left_body()),
-        Err(error) => Ok(request.into_response(error.error_response()).map_into_right_body()),
+        // Other requests of a viewer bring their own message.
+        Ok(()) if is_viewer && request.method() == Method::GET => reasons::hide_in(next.call(request).await?).await,
+        Ok(()) => Ok(next.call(request).await?.map_into_boxed_body()),
+        Err(error) => Ok(request.into_response(error.error_response())),
     }
 }
 

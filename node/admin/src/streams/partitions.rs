@@ -91,7 +91,7 @@ async fn resolve(
         return Ok(json(&answer));
     }
     let raised = raised.clone();
-    let fault = raised.fault.clone();
+    let fault = raised.fault.cause();
     let command = Command::DecideFault { partition: id.clone(), raised, resolution: decided.into() };
     answer.dry_run = false;
     if let Outcome::NewEpoch(epoch) = site.change(&who, command).await? {

@@ -23,7 +23,7 @@ use crate::http::answer::{Answer, Error};
 use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::{reasons, routing};
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Latest, Mark, Shown, Snapshot, text};
 
@@ -63,6 +63,8 @@ async fn watch(site: Data<AppState>, who: Identity, request: HttpRequest) -> Ans
 
 enum Event {
     Stream(Arc<Shown>),
+    /// The status of a stream without the reason of its fault.
+    ForViewer(String),
     Removed(Name),
     /// End of a snapshot: all differences were sent.
     Snapshot(Timestamp),
@@ -73,6 +75,7 @@ impl Event {
         let mut write = |kind: &str, data: &str| to.extend(["event: ", kind, "\ndata: ", data, "\n\n"]);
         match self {
             Self::Stream(shown) => write("stream", shown.text()),
+            Self::ForViewer(status) => write("stream", status),
             Self::Removed(name) => write("removed", &text(&serde_json::json!({ "name": name }))),
             Self::Snapshot(at) => write("look", &text(&serde_json::json!({ "at": at }))),
         }
@@ -139,7 +142,8 @@ impl Watcher {
             let mark = shown.mark(query.figures);
             if sent.get(name) != Some(&mark) {
                 sent.insert(name.clone(), mark);
-                events.push_back(Event::Stream(Arc::clone(shown)));
+                let hidden = if who.sees_messages() { None } else { reasons::hidden(shown.text()) };
+                events.push_back(hidden.map_or_else(|| Event::Stream(Arc::clone(shown)), Event::ForViewer));
             }
         }
         events.push_back(Event::Snapshot(look.at));

@@ -1,10 +1,14 @@
 //! `/v1/audit`: changes made by users.
 
+use std::collections::BTreeMap;
+
 use actix_web::web::Data;
 use actix_web::{HttpRequest, web};
 use causeway_api::audit::AuditRecord;
 use causeway_api::change::ListQuery;
-use causeway_core::audit::Trail;
+use causeway_bus::credentials::is_in_clear;
+use causeway_core::audit::{Change, Trail};
+use causeway_core::bus::Setting;
 use causeway_core::error_code::ErrorCode;
 
 use crate::http::answer::{Answer, Error, json};
@@ -28,11 +32,61 @@ async fn list(site: Data<AppState>, request: HttpRequest) -> Answer {
 
 /// Records together with the hash of the previous one.
 fn records(trail: &Trail) -> impl Iterator<Item = AuditRecord> {
-    trail.records().scan(*trail.before(), |previous, record| {
-        let shown = AuditRecord::new(record, previous);
+    trail.records().scan((*trail.before(), Templates::new()), |(previous, templates), record| {
+        let shown = redacted(AuditRecord::new(record, previous), templates);
         *previous = record.hash;
         Some(shown)
     })
+}
+
+/// The latest template of each parameter, by subject and field. It tells which variables are credentials.
+type Templates = BTreeMap<(String, String), String>;
+
+/// Masks the credentials of targets, connections and API destinations that version 6 recorded.
+fn redacted(record: AuditRecord, templates: &mut Templates) -> AuditRecord {
+    if !["rule.", "connection.", "destination."].iter().any(|kind| record.action.starts_with(kind)) {
+        return record;
+    }
+    for Change { field, before, after } in &record.changes {
+        if let Some(parameter) = field.strip_suffix(".template") {
+            let template = if after.is_empty() { before } else { after };
+            templates.insert((record.subject.clone(), parameter.to_owned()), template.clone());
+        }
+    }
+    let mut changes = record.changes.clone();
+    for Change { field, before, after } in &mut changes {
+        let (parameter, member) = match field.rsplit_once('.') {
+            Some((parameter, member @ ("value" | "template"))) => (parameter, member),
+            _ => (field.as_str(), ""),
+        };
+        let key = parameter.rsplit('.').next().unwrap_or_default();
+        let template = templates.get(&(record.subject.clone(), parameter.to_owned())).map_or("", String::as_str);
+        for text in [before, after] {
+            let whole = text.rsplit_once("... (").map_or(text.as_str(), |(beginning, _)| beginning);
+            let has_credential = match member {
+                "template" => is_in_clear(key, "", Some(whole)),
+                "value" => is_in_clear(key, whole, Some(template)),
+                // A change between a constant and another form has the JSON of that form.
+                _ if whole.starts_with(r#"{"form":"#) => {
+                    let [value, template] = ["value", "template"].map(|name| string_member(whole, name));
+                    is_in_clear(key, "", Some(&template)) || is_in_clear(key, &value, Some(&template))
+                }
+                _ => is_in_clear(key, whole, None),
+            };
+            if has_credential {
+                Setting::MASK.clone_into(text);
+            }
+        }
+    }
+    // A record that was tampered with stays one that does not match its hash.
+    let redacted = changes != record.changes && record.is_intact();
+    AuditRecord { changes, redacted, ..record }
+}
+
+/// A string in a JSON object that may be cut off.
+fn string_member(json: &str, name: &str) -> String {
+    let rest = json.split_once(&format!("\"{name}\":\"")).unwrap_or_default().1.replace("\\\"", "\0");
+    rest.split('"').next().unwrap_or_default().replace('\0', "\"")
 }
 
 #[cfg(test)]

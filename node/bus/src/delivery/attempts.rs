@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use causeway_api::bus_event::DeliveryState;
-use causeway_core::bus::{DeadLetters, Setting};
+use causeway_core::bus::DeadLetters;
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -18,9 +18,10 @@ use tokio::time::{Instant, timeout};
 use super::pacing::retry_wait;
 use super::{Delivery, Lane, Pending, Unfinished};
 use crate::cloud_event::{NewEvent, index_key};
-use crate::one_line;
+use crate::open::hide_secrets;
 use crate::rocketmq_target::{HOPS_PROPERTY, QUEUES};
 use crate::run::{Ended, waits};
+use crate::status::cause;
 use crate::topics::{Message, NotWritten, Written, hash};
 use crate::trace::Record;
 
@@ -63,7 +64,7 @@ impl Delivery<'_> {
             let Attempt { at, took, outcomes } = self.attempt(&pending).await.map_err(|Ended| ended(first))?;
             let record = |event: &Pending, state, answer: &str| {
                 if let Ok(Ok(id)) = self.bus.traces.then_some(event.event.as_ref().map(Event::id)).ok_or(()) {
-                    let (id, queue, answer) = (id.to_owned(), lane.queue.clone(), answer.to_owned());
+                    let (id, queue, answer) = (id.to_owned(), lane.queue.clone(), self.hide_secrets(answer));
                     let (offset, replay, milliseconds) = (event.offset, lane.replay.is_some(), took.as_millis());
                     self.recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
                 }
@@ -150,11 +151,7 @@ impl Delivery<'_> {
     }
 
     fn hide_secrets(&self, text: &str) -> String {
-        // Servers also repeat a path or a query, so the long parts of a secret address are hidden as well.
-        let addresses = self.secrets.iter().filter(|secret| secret.starts_with("http"));
-        let parts = addresses.flat_map(|url| url.split(['/', '?', '&', '=']).skip(3)).filter(|part| part.len() >= 12);
-        let secrets = self.secrets.iter().map(|secret| secret.as_str()).filter(|secret| !secret.is_empty());
-        one_line(&secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)))
+        hide_secrets(&self.secrets, text)
     }
 
     /// Makes an event a dead letter, or drops it. None if the target has to stop at it.
@@ -170,6 +167,7 @@ impl Delivery<'_> {
         }
         let (reader, id) = (&self.run.id, event.event.as_ref().ok().map(Event::id));
         let Some(place) = &self.spec.dead_letters else {
+            let why = cause(Some(ErrorCode::DeliveryFailed), why);
             tracing::warn!(%reader, queue = lane.queue, offset = event.offset, event = id, why, "dropped an event");
             self.run.count(|counts| counts.dropped += 1);
             return Ok(Some(DeliveryState::Dropped));
@@ -183,6 +181,7 @@ impl Delivery<'_> {
                     return Ok(Some(DeliveryState::DeadLetter));
                 }
                 Err(NotWritten::Refused(refusal)) => {
+                    let refusal = cause(Some(ErrorCode::InstanceRefused), &refusal);
                     tracing::error!(%reader, event = id, refusal, "an event cannot become a dead letter");
                     return Ok(None);
                 }

@@ -3,16 +3,57 @@
 use std::collections::BTreeMap;
 
 use causeway_api::bus_rule::ParameterSettings;
-use causeway_core::bus::{Parameter, Setting};
+use causeway_core::bus::{ObjectId, Parameter, Setting, TargetSpec};
+use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
+use causeway_core::state::State;
 use causeway_rules::transform::MAXIMUM_CHARACTERS;
-use causeway_targets::kinds::{Kind, Use};
+use causeway_targets::kinds::{Kind, Known, Use};
+use zeroize::Zeroizing;
 
 use super::Checker;
+use crate::credentials::{PART_PREFIX, Part, Texts, has_parts, is_secret_url, is_url, masked};
 
 const MAXIMUM_PARAMETERS: usize = 64;
 const MAXIMUM_KEY_BYTES: usize = 256;
+/// Version of the cluster from which any parameter can be sealed. A node of version 6 would store the mask of such a
+/// parameter as its value, and knows no parts.
+const SEALED_SINCE: u16 = 7;
+/// Begins the form of masked headers while the cluster has a node of version 6. That node refuses an unknown form, and
+/// would otherwise store the mask and send it.
+const MASKED_FORM: &str = "MASKED_";
+
+/// The stored form of one parameter, with the parameters that hold its parts. Empty if nothing may be kept.
+#[derive(Clone, Copy)]
+struct Kept<'p> {
+    parameter: Option<&'p Parameter>,
+    all: &'p [Parameter],
+}
+
+impl<'p> Kept<'p> {
+    fn value(self) -> Option<&'p Setting> {
+        self.parameter.filter(|parameter| parameter.form.is_none())?.value.as_ref()
+    }
+
+    /// A part as it is stored: sealed, or in clear by version 6.
+    fn part(self, name: &str, key: &str) -> Option<Setting> {
+        let in_clear = || {
+            let Parameter { value, template, .. } = self.parameter?;
+            let value = value.as_ref().and_then(text_of);
+            let parts = Texts { value, template: template.as_deref() }.parts(name);
+            parts.iter().find(|part| part.key == key).map(|part| Setting::Text(part.written.to_owned()))
+        };
+        self.all.iter().find(|each| each.key == key).map_or_else(in_clear, |each| each.value.clone())
+    }
+}
+
+fn text_of(setting: &Setting) -> Option<&str> {
+    match setting {
+        Setting::Text(text) => Some(text),
+        Setting::Sealed(_) | Setting::Secret(_) => None,
+    }
+}
 
 impl Checker<'_> {
     /// Converts parameters, and seals their secrets. `before` has those that the mask keeps.
@@ -31,7 +72,7 @@ impl Checker<'_> {
             return Vec::new();
         }
         // Otherwise whoever may change a target could have its secrets sent to a server of their own.
-        let is_same_place = addresses(kind, given) == addresses(kind, &shown_parameters(before));
+        let before = if self.is_same_place(kind, given, before) { before } else { &[] };
         let (mut parameters, mut names) = (Vec::new(), Vec::new());
         for (key, settings) in given {
             let Some(known) = kind.key(key) else {
@@ -46,11 +87,22 @@ impl Checker<'_> {
             if names.contains(&known.name) {
                 self.refuse(&field, "it is given twice");
             }
+            let old = before.iter().find(|old| kind.key(&old.key).is_some_and(|old| old.name == known.name));
+            let (kept, mut parts) = (Kept { parameter: old, all: before }, Vec::new());
+            let settings = &match settings.clone() {
+                ParameterSettings::Made { form, value, template } => {
+                    ParameterSettings::of(Some(form.trim_start_matches(MASKED_FORM)), value, template)
+                }
+                settings => settings,
+            };
             let parameter = match settings {
-                ParameterSettings::Constant(text) => {
-                    let old = before.iter().find(|old| kind.key(&old.key).is_some_and(|old| old.name == known.name));
-                    let old = old.and_then(|old| old.value.as_ref()).filter(|_| is_same_place);
-                    let value = self.setting(&field, known.usage, text, old);
+                ParameterSettings::Secret { .. } if names_an_object(kind, &known) => {
+                    self.refuse(&field, "it names an object, so it cannot be a secret: write a constant");
+                    continue;
+                }
+                ParameterSettings::Constant(text) | ParameterSettings::Secret { secret: text } => {
+                    let is_secret = matches!(settings, ParameterSettings::Secret { .. });
+                    let value = self.constant(&field, &known, text, is_secret, kept, &mut parts);
                     Parameter { key: key.clone(), form: None, value, template: None }
                 }
                 ParameterSettings::Made { form, value, template } => {
@@ -63,83 +115,289 @@ impl Checker<'_> {
                             &field,
                             format_args!("value and template have at most {MAXIMUM_CHARACTERS} characters each"),
                         );
+                        continue;
                     }
-                    let value = value.clone().map(Setting::Text);
-                    Parameter { key: key.clone(), form: Some(form.clone()), value, template: template.clone() }
+                    let texts = Texts { value: value.as_deref(), template: template.as_deref() };
+                    let (value, template) = match template {
+                        Some(_) => self.seal_parts(&field, &known.name, texts, kept, &mut parts),
+                        None => (value.clone(), None),
+                    };
+                    Parameter { key: key.clone(), form: Some(form.clone()), value: value.map(Setting::Text), template }
                 }
             };
             names.push(known.name);
             parameters.push(parameter);
+            parameters.append(&mut parts);
         }
         parameters
     }
 
-    /// Converts a constant. `kept` is the value that the mask stands for.
-    pub(super) fn setting(&mut self, field: &str, usage: Use, text: &str, kept: Option<&Setting>) -> Option<Setting> {
+    /// Converts a constant, and adds the parameters that hold its parts.
+    fn constant(
+        &mut self,
+        field: &str,
+        known: &Known,
+        text: &str,
+        is_secret: bool,
+        kept: Kept<'_>,
+        parts: &mut Vec<Parameter>,
+    ) -> Option<Setting> {
+        if !has_parts(&known.name)
+            || text.starts_with(Setting::SECRET_PREFIX)
+            || text.chars().count() > MAXIMUM_CHARACTERS
+        {
+            return self.setting(field, known, text, is_secret, kept.value());
+        }
+        if let (Setting::MASK, Some(whole @ Setting::Sealed(_))) = (text, kept.value()) {
+            let prefix = format!("{PART_PREFIX}{}.", known.name);
+            parts.extend(kept.all.iter().filter(|each| each.key.starts_with(&prefix)).cloned());
+            return Some(whole.clone());
+        }
+        let text = self.seal_parts(field, &known.name, Texts { value: Some(text), template: None }, kept, parts).0?;
+        if is_secret { self.sealed(field, &text, self.same(&text, kept.value())) } else { Some(Setting::Text(text)) }
+    }
+
+    /// Moves the credentials of headers or a query into `parts`. Returns value and template with masks in their place.
+    fn seal_parts(
+        &mut self,
+        field: &str,
+        name: &str,
+        texts: Texts<'_>,
+        kept: Kept<'_>,
+        parts: &mut Vec<Parameter>,
+    ) -> (Option<String>, Option<String>) {
+        texts.replaced(name, |part| match self.part(field, part, kept.part(name, &part.key)) {
+            Some(Setting::Text(clear)) => Some(clear),
+            value => {
+                parts.push(Parameter { key: part.key.clone(), form: None, value, template: None });
+                part.is_clear().then(|| part.mask())
+            }
+        })
+    }
+
+    fn part(&mut self, field: &str, part: &Part<'_>, kept: Option<Setting>) -> Option<Setting> {
+        match part.reference() {
+            // Version 6 sends such a text as it is.
+            Some(_) if !self.seals_all() && kept.as_ref().and_then(text_of) == Some(part.written) => kept,
+            Some(name) => self.expect_version(field).and_then(|()| self.registered(field, name)),
+            None if part.is_masked() => self.keep(field, kept.as_ref()),
+            None => self.sealed(field, part.written, self.same(part.written, kept.as_ref())),
+        }
+    }
+
+    /// Converts a constant without parts. `kept` is the value that the mask stands for.
+    pub(super) fn setting(
+        &mut self,
+        field: &str,
+        known: &Known,
+        text: &str,
+        is_secret: bool,
+        kept: Option<&Setting>,
+    ) -> Option<Setting> {
         if text.chars().count() > MAXIMUM_CHARACTERS {
             self.refuse(field, format_args!("it has more than {MAXIMUM_CHARACTERS} characters"));
             return None;
         }
-        let sealed = match kept {
-            Some(Setting::Sealed(sealed)) => Some(sealed),
-            _ => None,
-        };
-        match (usage, text.strip_prefix(Setting::SECRET_PREFIX)) {
-            (Use::Secret | Use::Url, Some(name)) => Name::long(name.trim())
-                .map(Setting::Secret)
-                .map_err(|error| {
-                    self.refuse(field, format_args!("secret: is followed by the name of a secret; {error}"))
-                })
-                .ok(),
-            (Use::Secret, None) if text == Setting::MASK => {
-                if sealed.is_none() {
-                    self.refuse(
-                        field,
-                        "give the secret: the mask keeps one only for as long as the address stays the same",
-                    );
-                }
-                sealed.cloned().map(Setting::Sealed)
+        let is_url = is_url(&known.name);
+        match (known.usage, text.strip_prefix(Setting::SECRET_PREFIX)) {
+            (Use::Secret | Use::Url, Some(name)) => self.registered(field, name),
+            (_, Some(name)) if is_url || has_parts(&known.name) || is_login(known) => {
+                self.expect_version(field).and_then(|()| self.registered(field, name))
+            }
+            _ if text == Setting::MASK => {
+                // Other texts are shown, so the mask does not stand for them.
+                let is_masked = |text: &str| text == Setting::MASK || (is_url && is_secret_url(text));
+                self.keep(field, kept.filter(|kept| text_of(kept).is_none_or(is_masked)))
             }
             (Use::Secret, None) if text.starts_with("env:") || text.starts_with("file:/") => {
                 self.refuse(field, "only a registered secret can name a variable or a file: causeway secret set NAME, then write secret:NAME");
                 None
             }
-            (Use::Secret, None) if !text.is_empty() => {
-                // The same secret keeps its sealed form, so that a repeated request changes nothing.
-                let reveal =
-                    |sealed: &Vec<u8>| self.buses.secrets.reveal(&SecretReference::Sealed(sealed.clone())).ok();
-                let same = sealed.filter(|sealed| reveal(sealed).is_some_and(|old| *old == text));
-                same.cloned().or_else(|| self.seal(field, text)).map(Setting::Sealed)
+            _ if text.is_empty() => Some(Setting::Text(String::new())),
+            (Use::Secret, None) => {
+                self.same(text, kept).cloned().or_else(|| self.seal(field, text).map(Setting::Sealed))
             }
+            _ if is_secret => self.sealed(field, text, self.same(text, kept).filter(|same| text_of(same).is_none())),
+            _ if is_url && is_secret_url(text) => self.sealed(field, text.trim(), self.same(text.trim(), kept)),
             _ => Some(Setting::Text(text.to_owned())),
+        }
+    }
+
+    fn registered(&mut self, field: &str, name: &str) -> Option<Setting> {
+        Name::long(name.trim())
+            .map(Setting::Secret)
+            .map_err(|error| self.refuse(field, format_args!("secret: is followed by the name of a secret; {error}")))
+            .ok()
+    }
+
+    /// The value that a mask stands for.
+    fn keep(&mut self, field: &str, kept: Option<&Setting>) -> Option<Setting> {
+        match kept {
+            Some(Setting::Text(clear)) if clear != Setting::MASK => self.sealed(field, clear, kept),
+            Some(Setting::Text(_) | Setting::Sealed(_)) => kept.cloned(),
+            Some(Setting::Secret(_)) | None => {
+                self.refuse(
+                    field,
+                    "give the secret: the mask keeps one only for as long as the address stays the same",
+                );
+                None
+            }
+        }
+    }
+
+    /// The stored value if it has this text. It keeps its sealed form, so that a repeated request changes nothing.
+    fn same<'s>(&self, text: &str, stored: Option<&'s Setting>) -> Option<&'s Setting> {
+        stored.filter(|stored| self.clear(stored).is_some_and(|old| *old == text))
+    }
+
+    /// The text of a value, or `secret:NAME`.
+    pub(super) fn clear(&self, setting: &Setting) -> Option<Zeroizing<String>> {
+        match setting {
+            Setting::Sealed(sealed) => self.buses.secrets.reveal(&SecretReference::Sealed(sealed.clone())).ok(),
+            Setting::Text(_) | Setting::Secret(_) => Some(setting.to_string().into()),
+        }
+    }
+
+    /// Seals a value that version 6 does not seal. Until the upgrade is finished, one that is stored in clear stays so,
+    /// and a new one is refused.
+    fn sealed(&mut self, field: &str, text: &str, same: Option<&Setting>) -> Option<Setting> {
+        match same {
+            Some(same) if text_of(same).is_none() || !self.seals_all() => Some(same.clone()),
+            _ => self.expect_version(field).and_then(|()| self.seal(field, text)).map(Setting::Sealed),
+        }
+    }
+
+    fn seals_all(&self) -> bool {
+        self.view.cluster_version >= SEALED_SINCE
+    }
+
+    fn expect_version(&mut self, field: &str) -> Option<()> {
+        if !self.seals_all() && !self.faults.iter().any(|fault| fault.parameter == field) {
+            let message = "it holds a secret that nodes of the previous release cannot keep: upgrade all nodes, then run \
+                           `causeway cluster finish-upgrade`";
+            self.add(ErrorCode::NodeTooOld, field, message);
+        }
+        self.seals_all().then_some(())
+    }
+
+    /// True if the parameters that decide where secrets are sent stay as they are. The address of a robot is one.
+    pub(super) fn is_same_place(
+        &self,
+        kind: &Kind,
+        given: &BTreeMap<String, ParameterSettings>,
+        before: &[Parameter],
+    ) -> bool {
+        let address = |key: &str| {
+            let known = kind.key(key)?;
+            (matches!(known.usage, Use::Address | Use::Url) || is_url(&known.name)).then_some(known.name)
+        };
+        let new: BTreeMap<_, _> = given.iter().filter_map(|(key, value)| Some((address(key)?, value))).collect();
+        let old: Vec<_> = before.iter().filter_map(|old| Some((address(&old.key)?, old))).collect();
+        let stays = |(name, old): &(String, &Parameter)| match new.get(name) {
+            Some(new) if **new == shown(kind.name, old) => true,
+            Some(ParameterSettings::Constant(text) | ParameterSettings::Secret { secret: text }) => {
+                self.same(text, old.value.as_ref()).is_some()
+            }
+            _ => false,
+        };
+        new.len() == old.len() && old.iter().all(stays)
+    }
+
+    /// Refuses a new address of a connection or an API destination while a target would send its own secrets there.
+    pub(super) fn refuse_move(&mut self, field: &str, moved: &ObjectId) {
+        let view = self.view;
+        for rule in view.catalog.rules.values().map(|rule| &rule.spec) {
+            for target in rule.targets.iter().filter(|target| target.uses.as_ref() == Some(moved) && has_secret(target))
+            {
+                let name = format!("{}/{}", rule.id, target.id);
+                self.refuse(
+                    field,
+                    format_args!(
+                        "target {name} would send its sealed secret to the new address: remove that from the target \
+                         first, or write secret:NAME there"
+                    ),
+                );
+            }
         }
     }
 }
 
-/// The parameters that decide where secrets are sent. The address of a robot is a secret itself, so it counts as
-/// changed unless it is the mask.
-fn addresses(kind: &Kind, parameters: &BTreeMap<String, ParameterSettings>) -> BTreeMap<String, ParameterSettings> {
-    let known = parameters.iter().filter_map(|(key, value)| Some((kind.key(key)?, value)));
-    let addresses = known.filter(|(known, _)| matches!(known.usage, Use::Address | Use::Url));
-    addresses.map(|(known, value)| (known.name, value.clone())).collect()
-}
-
+/// True if targets of this type have the parameter `url`.
 #[must_use]
-pub fn shown_parameters(parameters: &[Parameter]) -> BTreeMap<String, ParameterSettings> {
-    let shown = |Parameter { key, form, value, template }: &Parameter| {
-        (key.clone(), ParameterSettings::of(form.as_deref(), value.as_ref().map(Setting::to_string), template.clone()))
-    };
-    parameters.iter().map(shown).collect()
+pub fn has_url(kind: &str) -> bool {
+    Kind::named(kind).is_some_and(|kind| kind.key("url").is_some())
 }
 
-/// Names of the parameters that hold a secret itself. Files and command lines must not.
+/// Names of users and keys, which may be given as `secret:NAME` too.
+fn is_login(known: &Known) -> bool {
+    matches!(known.name.as_str(), "username" | "client_id" | "access_key")
+}
+
+fn names_an_object(kind: &Kind, known: &Known) -> bool {
+    let name = known.name.as_str();
+    matches!(name, "connection" | "destination" | "bus" | "instance") || (kind.name, name) == ("rocketmq", "topic")
+}
+
+/// True if views hide a value of the target.
+fn has_secret(target: &TargetSpec) -> bool {
+    let is_hidden =
+        |each: &Parameter| matches!(each.value, Some(Setting::Sealed(_))) || shown(&target.kind, each) != written(each);
+    target.parameters.iter().any(is_hidden)
+}
+
+fn written(Parameter { form, value, template, .. }: &Parameter) -> ParameterSettings {
+    ParameterSettings::of(form.as_deref(), value.as_ref().map(Setting::to_string), template.clone())
+}
+
+fn shown(kind: &str, parameter: &Parameter) -> ParameterSettings {
+    masked(kind, &parameter.key, written(parameter))
+}
+
+/// The parameters of a target or connection of this type, with the mask in place of each secret.
+#[must_use]
+pub fn shown_parameters(kind: &str, parameters: &[Parameter]) -> BTreeMap<String, ParameterSettings> {
+    let own = parameters.iter().filter(|parameter| !parameter.key.starts_with(PART_PREFIX));
+    own.map(|parameter| (parameter.key.clone(), shown(kind, parameter))).collect()
+}
+
+/// Like [`shown_parameters`], in a form that no node of the cluster takes for the secret itself.
+pub(super) fn shown_in(view: &State, target: &TargetSpec) -> BTreeMap<String, ParameterSettings> {
+    let mut all = shown_parameters(&target.kind, &target.parameters);
+    if view.nodes.values().all(|node| node.supports >= SEALED_SINCE) {
+        return all;
+    }
+    let is_object = |key: &str| {
+        Kind::named(&target.kind).and_then(|kind| kind.key(key)).is_some_and(|known| has_parts(&known.name))
+    };
+    for parameter in target.parameters.iter().filter(|each| is_object(&each.key)) {
+        let (form, value, template) = match shown(&target.kind, parameter) {
+            same if same == written(parameter) => continue,
+            ParameterSettings::Made { form, value, template } => (form, value, template),
+            ParameterSettings::Constant(text) | ParameterSettings::Secret { secret: text } => {
+                ("CONSTANT".to_owned(), Some(text), None)
+            }
+        };
+        all.insert(
+            parameter.key.clone(),
+            ParameterSettings::Made { form: format!("{MASKED_FORM}{form}"), value, template },
+        );
+    }
+    all
+}
+
+/// Names of the parameters that are a secret itself. Files and command lines must not have them.
 #[must_use]
 pub fn secrets_in_clear<'p>(kind: &str, parameters: &'p BTreeMap<String, ParameterSettings>) -> Vec<&'p str> {
-    let is_secret =
-        |key: &str| Kind::named(kind).and_then(|kind| kind.key(key)).is_some_and(|key| key.usage == Use::Secret);
-    let is_clear = |value: &ParameterSettings| {
-        matches!(value, ParameterSettings::Constant(text)
-            if !text.is_empty() && text != Setting::MASK && !text.starts_with(Setting::SECRET_PREFIX))
+    let is_clear = |key: &str, value: &ParameterSettings| match value {
+        ParameterSettings::Constant(text) => {
+            let known = Kind::named(kind).and_then(|kind| kind.key(key));
+            known.is_some_and(|known| known.usage == Use::Secret)
+                && !text.is_empty()
+                && text != Setting::MASK
+                && !text.starts_with(Setting::SECRET_PREFIX)
+        }
+        ParameterSettings::Made { .. } => false,
+        ParameterSettings::Secret { .. } => true,
     };
-    parameters.iter().filter(|(key, value)| is_secret(key) && is_clear(value)).map(|(key, _)| key.as_str()).collect()
+    parameters.iter().filter(|(key, value)| is_clear(key, value)).map(|(key, _)| key.as_str()).collect()
 }

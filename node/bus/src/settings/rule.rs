@@ -10,7 +10,8 @@ use causeway_replication::topic_name::Access;
 use causeway_rules::pattern::Pattern;
 use causeway_targets::kinds::{Driver, Kind};
 
-use super::{Checked, Checker, shown_parameters, shown_topic};
+use super::parameters::shown_in;
+use super::{Checked, Checker, shown_topic};
 use crate::open;
 
 /// EventBridge takes 5.
@@ -47,7 +48,7 @@ impl Checker<'_> {
             }
         }
         let (pattern, enabled) = (request.pattern.clone(), request.enabled);
-        self.end(id.map(|id| RuleSpec { id, description, pattern, enabled, targets }))
+        self.end(id.map(|id| RuleSpec { id, description, pattern, enabled, targets, extensions: Default::default() }))
     }
 
     fn target(
@@ -98,6 +99,7 @@ impl Checker<'_> {
             dead_letters,
             concurrency: request.concurrency,
             events_per_second: request.events_per_second,
+            extensions: Default::default(),
         };
         self.find_references(&at("parameters"), kind, bus, &mut spec)?;
         let opened = open::target(self.buses, &self.view.catalog, &spec);
@@ -177,7 +179,7 @@ pub fn shown_target(view: &State, target: &TargetSpec) -> TargetSettings {
     TargetSettings {
         id: target.id.clone(),
         kind: target.kind.clone(),
-        parameters: shown_parameters(&target.parameters),
+        parameters: shown_in(view, target),
         retry: target.retry,
         errors_tolerance: Some(target.errors_tolerance),
         dead_letters: target.dead_letters.as_ref().map(letters),

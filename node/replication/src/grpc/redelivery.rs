@@ -1,5 +1,5 @@
 //! Redelivers messages that cannot be copied to their group, if the stream has no dead-letter topic. After some
-//! attempts, the proxy makes them dead letters of the group. The reason is logged once per message, with a limited
+//! attempts, the proxy makes them dead letters of the group. That is logged once per message, with a limited
 //! rate.
 
 use std::collections::HashSet;
@@ -57,7 +57,9 @@ impl Redelivery {
         let (message_id, reason) = (text(UNIQUE_KEY), text(REASON_PROPERTY));
         if self.reported.lock().unwrap_or_else(PoisonError::into_inner).is_due(&message_id) {
             let topic = &self.topic;
-            tracing::warn!(topic, %message_id, %reason, "a message cannot be copied and goes back to its group");
+            tracing::warn!(topic, %message_id, "a message cannot be copied and goes back to its group");
+            // It can quote the message.
+            tracing::debug!(topic, %message_id, %reason, "the reason why the message cannot be copied");
         }
     }
 }

@@ -120,11 +120,11 @@ impl Subject {
         let Self { stream, partition, epoch } = self;
         match command {
             Command::RaiseFault { fault, .. } if matches!(outcome, Outcome::NewEpoch(_)) => {
-                tracing::warn!(%stream, %partition, %epoch, %fault, "a record is parked; copying goes on behind it");
+                tracing::warn!(%stream, %partition, %epoch, fault = fault.cause(), "a record is parked; copying goes on behind it");
             }
             Command::RaiseFault { fault, .. } => {
                 let code = fault.code();
-                tracing::error!(%stream, %partition, %epoch, %code, %fault, "partition stopped: action needed");
+                tracing::error!(%stream, %partition, %epoch, %code, fault = fault.cause(), "partition stopped: action needed");
             }
             Command::Rewind { checkpoint, .. } => {
                 let source_next = checkpoint.source_next;
@@ -338,7 +338,8 @@ impl<P: Proposer> PartitionSupervisor<P> {
             resends: slot.resends,
         };
         let stream = &slot.subject.stream;
-        tracing::info!(%stream, partition = %id, epoch = %run.versions.epoch, ?exit, "partition ended");
+        let ended = if let PartitionExit::Fault(fault) = &exit { fault.cause() } else { format!("{exit:?}") };
+        tracing::info!(%stream, partition = %id, epoch = %run.versions.epoch, exit = %ended, "partition ended");
         self.deps.forget_refused(id, &exit);
         let RestartDecision { propose, shown, rest } = judge(exit, &place, &mut memory.streak);
         let pause = rest.then(|| memory.back_off.next(spread(self.deps.me, id)));

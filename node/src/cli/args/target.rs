@@ -78,9 +78,9 @@ pub struct ParameterArguments {
     /// A constant parameter, as url=https://hooks.example.com/in; a secret is secret:NAME. Repeatable
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse::pair)]
     pub constants: Vec<(String, String)>,
-    /// A secret parameter whose value is one line of standard input
+    /// A parameter that is sealed; its value is the next line of standard input. Repeatable
     #[arg(long = "stdin", value_name = "NAME")]
-    pub from_input: Option<String>,
+    pub from_input: Vec<String>,
     /// Remove a parameter; repeatable
     #[arg(long = "unset", value_name = "NAME")]
     pub removed: Vec<String>,

@@ -9,7 +9,7 @@ use causeway_api::bus_rule::{
 };
 use causeway_bus::settings::secrets_in_clear;
 use causeway_core::error_code::ErrorCode;
-use causeway_targets::kinds::Kind;
+use causeway_targets::kinds::{Kind, Use};
 use serde_json::{Value, json};
 
 use super::{Noun, text};
@@ -152,9 +152,16 @@ fn set(kind: &str, parameters: &mut Parameters, typed: ParameterArguments, made:
             "pipe it in with --stdin {key}, or register it (causeway secret set NAME) and write --set {key}=secret:NAME"
         )));
     }
-    if let Some(key) = typed.from_input {
+    for key in typed.from_input {
         let Some(SecretInput::Value(secret)) = read_secret(SecretArgument::StandardInput)? else { return Ok(()) };
-        given.insert(key, ParameterSettings::Constant(secret.expose().to_owned()));
+        // Every release seals these as constants.
+        let is_sealed =
+            Kind::named(kind).and_then(|kind| kind.key(&key)).is_some_and(|known| known.usage == Use::Secret);
+        let secret = secret.expose().to_owned();
+        given.insert(
+            key,
+            if is_sealed { ParameterSettings::Constant(secret) } else { ParameterSettings::Secret { secret } },
+        );
     }
     given.extend(made);
     let name =

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use causeway_api::bus_rule::{ParameterSettings, PutConnection, PutDestination};
-use causeway_bus::settings::shown_destination;
+use causeway_bus::credentials::masked_url;
+use causeway_bus::settings::{shown_destination, shown_parameters};
 use causeway_core::bus::{ConnectionSpec, DestinationSpec, Object, ObjectId, Setting, Stored, same_key};
 use causeway_core::name::Name;
 use causeway_core::state::State;
@@ -233,7 +234,7 @@ fn connection(stored: &Stored<ConnectionSpec>) -> Value {
     };
     let auth = if text("token_url").is_some() {
         json!({ "AuthorizationType": "OAUTH_AUTH", "OAuthParameters": {
-            "AuthorizationEndpoint": text("token_url"), "HttpMethod": text("token_method"), TOKEN_PARAMETERS: sent.remove(TOKEN_PARAMETERS),
+            "AuthorizationEndpoint": text("token_url").map(masked_url), "HttpMethod": text("token_method"), TOKEN_PARAMETERS: sent.remove(TOKEN_PARAMETERS),
             "ClientParameters": { "ClientID": text("client_id"), "ClientSecret": text("client_secret") },
         } })
     } else if text("api_key_name").is_some() {
@@ -243,7 +244,7 @@ fn connection(stored: &Stored<ConnectionSpec>) -> Value {
     } else {
         Value::Null
     };
-    let parameters = (spec.kind != "http").then(|| causeway_bus::settings::shown_parameters(&spec.parameters));
+    let parameters = (spec.kind != "http").then(|| shown_parameters(&spec.kind, &spec.parameters));
     without_nulls(json!({
         "ConnectionName": spec.name, "Description": spec.description, "Id": stored.created_at, "GmtCreate": stored.created_at,
         "Type": if spec.kind == "http" { "Http" } else { &spec.kind }, "AuthParameters": auth, "Parameters": parameters,

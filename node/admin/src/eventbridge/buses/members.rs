@@ -1,5 +1,7 @@
 //! JSON parameters as clients write them: names in any case, numbers as text, and empty texts for what is not set.
 
+use causeway_bus::credentials::is_credential;
+use causeway_core::bus::Setting;
 use serde_json::{Map, Value};
 
 use crate::eventbridge::fault::Fault;
@@ -63,12 +65,33 @@ impl Parameters {
 
 /// Reads an annotation.
 pub(super) fn kept(annotation: Option<&String>) -> Map<String, Value> {
-    annotation.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    let mut members = annotation.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    // Version 6 stored them in clear.
+    hide_credentials(&mut members);
+    members
+}
+
+/// Masks the credentials among the members, and among pairs of `Key` and `Value`, at any depth.
+fn hide_credentials(members: &mut Map<String, Value>) {
+    let key = members.get("Key").and_then(Value::as_str).map(is_credential);
+    // The data of a schedule is the user's own.
+    for (name, value) in members.iter_mut().filter(|(name, _)| !name.eq_ignore_ascii_case("UserData")) {
+        let is_secret = key.map_or_else(|| is_credential(name), |is_secret| is_secret && name == "Value");
+        match value {
+            Value::String(text) if is_secret && !text.is_empty() && !text.starts_with(Setting::SECRET_PREFIX) => {
+                Setting::MASK.clone_into(text);
+            }
+            Value::Object(members) => hide_credentials(members),
+            Value::Array(items) => items.iter_mut().filter_map(Value::as_object_mut).for_each(hide_credentials),
+            _ => {}
+        }
+    }
 }
 
 /// Writes an annotation.
-pub(super) fn annotation(members: Map<String, Value>) -> Result<Option<String>, Fault> {
+pub(super) fn annotation(mut members: Map<String, Value>) -> Result<Option<String>, Fault> {
     const MAXIMUM_BYTES: usize = 32 * 1024;
+    hide_credentials(&mut members);
     let text = Value::Object(members).to_string();
     if text.len() > MAXIMUM_BYTES {
         return Err(Fault::of("InvalidArgument", format!("The parameters are longer than {MAXIMUM_BYTES} bytes.")));

@@ -2,8 +2,9 @@
 
 use causeway_api::bus_rule::{DeadLetterSettings, ParameterSettings, TargetSettings};
 use causeway_bus::Account;
+use causeway_bus::credentials::masked_url;
 use causeway_bus::settings::{secrets_in_clear, shown_target};
-use causeway_core::bus::{DeadLetters, ObjectId, Parameter, Setting, TargetSpec, same_key};
+use causeway_core::bus::{DeadLetters, ObjectId, Setting, TargetSpec, same_key};
 use causeway_core::delivery::{ErrorsTolerance, RetryStrategy};
 use causeway_core::state::State;
 use serde_json::{Map, Value, json};
@@ -44,9 +45,12 @@ pub(super) fn import(target: &Value) -> Result<Imported, Fault> {
         keys.push(key);
     }
     let mut sent = target.only(&["Endpoint"]);
-    let endpoint = target
-        .text("Endpoint")
-        .filter(|endpoint| ["http", Setting::SECRET_PREFIX].iter().any(|start| endpoint.starts_with(start)));
+    hide_endpoint(&mut sent);
+    let has_url = causeway_bus::settings::has_url(&settings.kind);
+    let endpoint = target.text("Endpoint").filter(|endpoint| {
+        ["http", Setting::SECRET_PREFIX].iter().any(|start| endpoint.starts_with(start))
+            || (has_url && endpoint == Setting::MASK)
+    });
     if let Some(endpoint) = endpoint {
         let url = [("url".to_owned(), ParameterSettings::Constant(endpoint))].into();
         // The address of a robot holds its token.
@@ -88,30 +92,39 @@ pub(super) fn import(target: &Value) -> Result<Imported, Fault> {
 
 pub(super) fn export(view: &State, target: &TargetSpec) -> Map<String, Value> {
     let mut sent = kept(target.annotation.as_ref());
-    let parameters: Vec<&Parameter> = match sent.remove(SENT_KEYS) {
-        Some(Value::Array(keys)) => {
-            keys.iter().filter_map(|key| target.parameters.iter().find(|each| *key == each.key)).collect()
-        }
-        _ => target.parameters.iter().collect(),
+    let shown = shown_target(view, target);
+    let keys: Vec<String> = match sent.remove(SENT_KEYS) {
+        Some(keys) => serde_json::from_value(keys).unwrap_or_default(),
+        None => target.parameters.iter().map(|each| each.key.clone()).collect(),
     };
-    let parameter = |Parameter { key, form, value, template }: &Parameter| {
-        let (form, value) = (form.as_deref().unwrap_or("CONSTANT"), value.as_ref().map(Setting::to_string));
-        crate::eventbridge::model::without_nulls(
+    let parameter = |key: &String| {
+        let (form, value, template) = match shown.parameters.get(key)? {
+            ParameterSettings::Constant(value) => ("CONSTANT", Some(value), None),
+            ParameterSettings::Made { form, value, template } => (form.as_str(), value.as_ref(), template.as_ref()),
+            ParameterSettings::Secret { .. } => return None,
+        };
+        Some(crate::eventbridge::model::without_nulls(
             json!({ "ResourceKey": key, "Form": form, "Value": value, "Template": template }),
-        )
+        ))
     };
-    let letters =
-        target.dead_letters.as_ref().zip(shown_target(view, target).dead_letters).map(|letters| match letters {
-            (DeadLetters::Bus(bus), _) => json!({ "Arn": Account::of_bus(view, bus).bus_arn(bus) }),
-            (_, DeadLetterSettings::Topic(place)) => {
-                json!({ "Arn": format!("acs:mq:::/instances/{}/topic/{}", place.instance, place.topic) })
-            }
-            _ => Value::Null,
-        });
+    let endpoint = endpoint(view, target);
+    hide_endpoint(&mut sent);
+    if endpoint == Setting::MASK
+        && sent.get("Endpoint").and_then(Value::as_str).is_some_and(|sent| sent.contains("://"))
+    {
+        sent.remove("Endpoint");
+    }
+    let letters = target.dead_letters.as_ref().zip(shown.dead_letters.as_ref()).map(|letters| match letters {
+        (DeadLetters::Bus(bus), _) => json!({ "Arn": Account::of_bus(view, bus).bus_arn(bus) }),
+        (_, DeadLetterSettings::Topic(place)) => {
+            json!({ "Arn": format!("acs:mq:::/instances/{}/topic/{}", place.instance, place.topic) })
+        }
+        _ => Value::Null,
+    });
     let members = [
         ("Id", json!(target.id)),
         ("Type", json!(target.kind)),
-        ("Endpoint", json!(endpoint(view, target))),
+        ("Endpoint", json!(endpoint)),
         (
             "PushRetryStrategy",
             json!(if target.retry == RetryStrategy::BackoffRetry {
@@ -122,12 +135,19 @@ pub(super) fn export(view: &State, target: &TargetSpec) -> Map<String, Value> {
         ),
         ("ErrorsTolerance", json!(if target.errors_tolerance == ErrorsTolerance::All { "ALL" } else { "NONE" })),
         ("ConcurrentConfig", json!({ "Concurrency": target.concurrency })),
-        ("ParamList", parameters.into_iter().map(parameter).collect()),
+        ("ParamList", keys.iter().filter_map(parameter).collect()),
         ("PushSelector", json!("PARAM_TRANSFORMER")),
         ("DetailMap", json!({})),
     ];
     let members = members.into_iter().chain(letters.map(|letters| ("DeadLetterQueue", letters)));
     members.map(|(name, value)| (name.to_owned(), value)).chain(sent).collect()
+}
+
+/// Masks an endpoint with a password or a token in an annotation.
+fn hide_endpoint(sent: &mut Map<String, Value>) {
+    if let Some(Value::String(endpoint)) = sent.get_mut("Endpoint") {
+        *endpoint = masked_url(std::mem::take(endpoint));
+    }
 }
 
 /// The endpoint of a target that was made by another interface.
@@ -142,7 +162,7 @@ fn endpoint(view: &State, target: &TargetSpec) -> String {
         (_, Some(ObjectId::Destination(name))) => format!("acs:api-destination:::name/{name}"),
         (_, uses) => address
             .and_then(|each| each.value.as_ref())
-            .map(Setting::to_string)
+            .map(|address| masked_url(address.to_string()))
             .or_else(|| uses.as_ref().map(ObjectId::name))
             .unwrap_or_default(),
     }
