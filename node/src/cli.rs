@@ -3,9 +3,9 @@
 //! Parts: [`args`] and [`parse`] (command line), [`http`] (client of the API), [`instance`], [`link`], [`stream`],
 //! [`partition`], [`cluster`], [`status`], [`health`] (one per noun), [`watch`] and [`wait`] (progress),
 //! [`run`](mod@run) with [`notify`], [`enroll`] and [`check`] (the node itself), [`certs`] (certificates), [`apply`]
-//! with [`declaration`] and `yaml_faults` (a cluster from a file), [`context`] (clusters by name), [`audit`] (audit
-//! trail), [`explain`] (error codes), [`table`] and [`screen`] (output), [`exit`] (exit codes). Never shows a secret,
-//! and never accepts one on the command line.
+//! with [`declaration`], `yaml` and `yaml_faults` (a cluster from a file), [`context`] (clusters by name), [`audit`]
+//! (audit trail), [`explain`] (error codes), [`table`] and [`screen`] (output), [`exit`] (exit codes). Never shows a
+//! secret, and never accepts one on the command line.
 
 pub mod apply;
 pub mod args;
@@ -65,6 +65,7 @@ pub mod verify;
 pub mod verify_whole;
 pub mod wait;
 pub mod watch;
+mod yaml;
 mod yaml_faults;
 
 use std::ffi::OsString;

@@ -8,4 +8,5 @@ pub mod app;
 pub mod cli;
 pub mod config;
 pub mod logs;
+pub mod printable;
 pub mod shutdown;

@@ -2,13 +2,19 @@
 //!
 //! WARN means that nothing was lost, ERROR that an operator has to act.
 
-use std::io::IsTerminal;
+use std::fmt;
+use std::io::{self, IsTerminal, Write};
 use std::str::FromStr;
 
-use tracing_subscriber::Layer;
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::FormatFields;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Layer, Registry};
+
+use crate::printable::{one_line, printable};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogSection {
@@ -87,14 +93,46 @@ pub struct Error(String);
 /// [`Error`] if the filter is malformed.
 pub fn init(section: &LogSection) -> Result<(), Error> {
     let filter = parse_filter(&section.level).map_err(Error)?;
-    let layer = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    let layer = match section.format {
-        LogFormat::Json => layer.json().flatten_event(true).boxed(),
-        LogFormat::Text => layer.with_ansi(colour()).boxed(),
-    };
+    let layer = layer(section.format, colour(), std::io::stderr);
     // Fails only if logging has already started.
     let _ = tracing_subscriber::registry().with(layer.with_filter(filter)).try_init();
     Ok(())
+}
+
+fn layer<W: Write + 'static>(
+    format: LogFormat,
+    colour: bool,
+    output: impl Fn() -> W + Send + Sync + 'static,
+) -> Box<dyn Layer<Registry> + Send + Sync> {
+    let layer = tracing_subscriber::fmt::layer();
+    match format {
+        LogFormat::Json => layer.with_writer(move || PrintableJson(output())).json().flatten_event(true).boxed(),
+        LogFormat::Text => layer.with_writer(output).with_ansi(colour).fmt_fields(PrintableFields).boxed(),
+    }
+}
+
+/// Writes the message and the fields of an event or span with their control characters escaped.
+struct PrintableFields;
+
+impl<'writer> FormatFields<'writer> for PrintableFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&one_line(&text))
+    }
+}
+
+/// Escapes the control characters that JSON allows in strings. Each write is a whole line.
+struct PrintableJson<W>(W);
+
+impl<W: Write> Write for PrintableJson<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.write_all(printable(&String::from_utf8_lossy(line)).as_bytes()).map(|()| line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 fn colour() -> bool {
@@ -172,6 +210,26 @@ mod tests {
         assert!(enabled("info,causeway::replicate::sink=debug", "causeway_replication::write::sink"));
         assert!(!enabled("info,causeway::replicate=debug", "causeway_runtime::relay"));
         assert!(enabled("info,causeway=debug", "causeway_runtime::relay"), "a prefix covers all crates");
+    }
+
+    #[test]
+    fn control_characters_in_messages_fields_and_spans_are_escaped() {
+        let data = "a\u{1b}]0;x\u{7}\u{9b}\r\n\u{202e}b";
+        let logged = |format| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            let output = file.reopen().unwrap();
+            let log = tracing_subscriber::registry().with(layer(format, true, move || output.try_clone().unwrap()));
+            tracing::subscriber::with_default(log, || {
+                tracing::error_span!("task", name = %data).in_scope(|| tracing::error!(why = %data, "refused {data}"));
+            });
+            std::fs::read_to_string(file.path()).unwrap()
+        };
+        let (text, json) = (logged(LogFormat::Text), logged(LogFormat::Json));
+        for line in [&text, &json] {
+            assert!(!line.trim_end().contains(['\u{7}', '\u{9b}', '\r', '\n', '\u{202e}']), "{line:?}");
+        }
+        assert!(!text.contains("\u{1b}]") && text.contains("\u{1b}[31mERROR"), "{text:?}");
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&json).unwrap()["why"], data);
     }
 
     #[test]

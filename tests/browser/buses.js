@@ -3,16 +3,16 @@
 const assert = require("node:assert/strict");
 const { ask, settings } = require("./harness.js");
 
+// JavaScript would round the first number, and shorten the second.
+const NUMBERS = '"id": 1834567890123456789, "price": 1.10';
+const PATTERN = '{"data": {"systemProperties": {"TAGS": ["paid", 1834567890123456789, 1.10]}}}';
+
 async function ruleWithWebhook(user) {
   await user.follow("Event buses");
   await user.press("New bus");
   await user.submit({ Name: "shop", "Instance that keeps its events": "hohhot" }, "Save", /shop/);
   await user.press("New rule");
-  await user.submit(
-    { Name: "paid", "Event pattern": '{"data": {"systemProperties": {"TAGS": ["paid"]}}}' },
-    "Save",
-    /paid/,
-  );
+  await user.submit({ Name: "paid", "Event pattern": PATTERN }, "Save", /paid/);
 
   const target = { Name: "hook", url: settings.webhook, body: "A part of the event", "Value for body": "$.data.body" };
   await user.press("Add target paid");
@@ -56,16 +56,19 @@ async function ruleWithWebhook(user) {
   await user.page.getByRole("row", { name: /^hook .* running 0 20 / }).waitFor();
   await user.press("Edit paid/hook");
   await user.submit({ "Value for body": "$.data" }, "Save", /paid/);
+  // The rule was saved again with each of its targets.
+  assert.equal((await ask("get", "/v1/rules/shop/paid")).settings.pattern, PATTERN);
   await user.check("bus");
 
   await user.follow("Events");
   await user.press("Send a test event");
   await user.submit(
-    { "Event id": "first", "Data as JSON": '{"systemProperties": {"TAGS": "paid"}, "order": 99}' },
+    { "Event id": "first", "Data as JSON": `{"systemProperties": {"TAGS": "paid"}, "order": 99, ${NUMBERS}}` },
     "Send",
     /stored on the bus/,
   );
   assert.equal((await ask("webhook", 21)).at(-1).order, 99);
+  assert.match(await ask("last webhook body"), /"id": ?1834567890123456789, ?"price": ?1\.10\b/);
   // The record of the delivery follows it.
   for (let tries = 0; (await user.page.getByRole("row", { name: /paid → hook delivered/ }).count()) === 0; tries += 1) {
     assert.ok(tries < 30, "no trace");
@@ -73,6 +76,7 @@ async function ruleWithWebhook(user) {
     await user.press("Search");
     await user.seesNo("Searching …");
   }
+  for (const member of NUMBERS.split(", ")) await user.sees(member);
   await user.check("event");
 }
 

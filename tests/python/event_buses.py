@@ -63,14 +63,17 @@ def create():
 
 
 def look():
-    event = {"Id": "put-1", "Source": "sdk.orders", "Type": "test", "Data": {"body": {"order": 1000}}}
+    data = {"body": {"order": 1000}, "serial": 2**64 + 1}
+    event = {"Id": "put-1", "Source": "sdk.orders", "Type": "test", "Data": data}
     tell("put", call("PutEvents", EventList=[event])["Data"]["FailedEntryCount"])
     until, steps = time.monotonic() + 60, []
     while len(steps) < 4 and time.monotonic() < until:
         time.sleep(0.2)
         steps = call("QueryEventTraces", EventId="put-1").get("Data", [])
     tell("traces", [[step["Action"], step.get("RuleName"), step.get("NotifyStatus", "")[:5]] for step in steps])
-    tell("event", call("QueryEvent", EventId="put-1")["Data"]["data"])
+    found = call("QueryEvent", EventId="put-1")["Data"]["data"]
+    tell("serial", str(found.pop("serial")))
+    tell("event", found)
     tell("by id", call("QueryTracedEventByEventId", EventId="put-1")["Data"][0]["Events"][0]["EventType"])
     span, ids, token = {"StartTime": 0, "EndTime": int(time.time() * 1000) + 1000, "Limit": 3}, [], None
     while token != "":

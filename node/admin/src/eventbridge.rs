@@ -30,6 +30,7 @@ use std::time::Instant;
 use actix_web::http::{StatusCode, header};
 use actix_web::web::{Bytes, Data, Payload};
 use actix_web::{HttpRequest, HttpResponse};
+use causeway_api::json_text::Members;
 use causeway_bus::cloud_event::MAXIMUM_REQUEST_BYTES;
 use causeway_core::instance::SecretReference;
 use causeway_core::state::State;
@@ -67,6 +68,9 @@ pub(super) fn is_asked(request: &HttpRequest) -> bool {
 pub(super) async fn handle(site: Data<AppState>, request: HttpRequest, payload: Payload) -> HttpResponse {
     let id = random_id();
     match answer(&site, &request, payload).await {
+        Ok((action, Some(Value::String(event)))) if action == "QueryEvent" => {
+            joined(&envelope(&id, ("Success", "success"), Some(&action), None), &format!("{{\"Data\":{event}}}"))
+        }
         Ok((action, data)) => HttpResponse::Ok().json(envelope(&id, ("Success", "success"), Some(&action), data)),
         Err(Fault { status: StatusCode::OK, code, message }) => {
             HttpResponse::Ok().json(envelope(&id, (&code, &message), None, None))
@@ -75,6 +79,15 @@ pub(super) async fn handle(site: Data<AppState>, request: HttpRequest, payload: 
         Err(Fault { status, code, message }) => HttpResponse::build(status)
             .json(json!({ "RequestId": id, "requestId": id, "Code": code, "Message": message, "HostId": "causeway" })),
     }
+}
+
+/// Answers with the members of two objects. The values of the second, a JSON text, are not parsed.
+fn joined(head: &Value, rest: &str) -> HttpResponse {
+    let head = head.to_string();
+    let [head, mut members] =
+        [head.as_str(), rest].map(|text| serde_json::from_str::<Members<'_>>(text).unwrap_or_default());
+    members.extend(head);
+    HttpResponse::Ok().json(members)
 }
 
 /// `succeeded` is the action, unless it failed.

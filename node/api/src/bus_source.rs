@@ -94,7 +94,7 @@ pub struct ScheduleSettings {
     #[serde(default = "greenwich")]
     pub time_zone: String,
     /// JSON that each event carries as `data.UserData`; as text or as a value.
-    #[serde(default, deserialize_with = "crate::typed::optional_json_text", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "crate::json_text::optional", skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
 }
 

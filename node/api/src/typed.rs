@@ -100,23 +100,6 @@ enum Time {
     Text(String),
 }
 
-/// A text as it is, and any other value as JSON.
-pub(crate) fn text_of(value: serde_json::Value) -> String {
-    match value {
-        serde_json::Value::String(text) => text,
-        other => other.to_string(),
-    }
-}
-
-/// Reads JSON that is given as a text or as a value.
-pub(crate) fn json_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    serde_json::Value::deserialize(deserializer).map(text_of)
-}
-
-pub(crate) fn optional_json_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::deserialize(deserializer)?.map(text_of))
-}
-
 /// Reads a list of texts, or a single text as a list of one.
 pub(crate) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     struct Texts;

@@ -28,6 +28,7 @@ use crate::cli::exit::{Exit, Failure, read};
 use crate::cli::http::{Api, segment};
 use crate::cli::instance::{conclusion, findings};
 use crate::cli::interrupt;
+use crate::cli::language::own;
 use crate::cli::screen::Screen;
 use crate::cli::table::{Cell, Column, Table, Tone};
 use crate::config;
@@ -97,7 +98,7 @@ fn report(checks: &[Check], tests: &[InstanceTest], format: Format, screen: &mut
                 None => Cell::toned("ok", Tone::Good),
                 Some(_) => Cell::toned("failed", Tone::Bad),
             };
-            table.row(vec![what.as_str().into(), result, found.as_str().into()]);
+            table.row(vec![own(what.as_str()).into(), result, own(found.as_str()).into()]);
             if let Some(code) = code {
                 table.note(read(&code.to_string()), Tone::Quiet);
             }

@@ -15,6 +15,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::TlsFiles;
 use crate::cli::screen::Screen;
 use crate::cli::table::{Cell, Column, Table, Tone};
+use crate::cli::yaml;
 
 /// Environment variable with the path of the file.
 const FILE_VARIABLE: &str = "CAUSEWAY_CONTEXTS";
@@ -175,7 +176,7 @@ fn file() -> Option<PathBuf> {
 fn read(file: &Path) -> Result<Contexts, Failure> {
     let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("{} cannot be read: {why}", file.display()));
     match std::fs::read_to_string(file) {
-        Ok(text) => serde_saphyr::from_str(&text).map_err(|error| failed(&error)),
+        Ok(text) => yaml::from_str(&text).map_err(|error| failed(&error)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Contexts::default()),
         Err(error) => Err(failed(&error)),
     }
@@ -183,7 +184,7 @@ fn read(file: &Path) -> Result<Contexts, Failure> {
 
 fn write(file: &Path, contexts: &Contexts) -> Result<(), Failure> {
     let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("{} cannot be written: {why}", file.display()));
-    let text = serde_saphyr::to_string(contexts).map_err(|error| failed(&error))?;
+    let text = yaml::to_string(contexts).map_err(|error| failed(&error))?;
     if let Some(folder) = file.parent() {
         std::fs::create_dir_all(folder).map_err(|error| failed(&error))?;
     }

@@ -328,7 +328,7 @@ users:
         assert_eq!(declared.instances[0].rocketmq.access_key, Some(SecretInput::Env("QD_KEY".to_owned())));
         assert_eq!(declared.streams[0].source.filter.tag, "paid");
         assert_eq!(declared.links[0].topics.exclude[0].to_string(), "tests-*");
-        let written = serde_saphyr::to_string(&declared).unwrap();
+        let written = crate::cli::yaml::to_string(&declared).unwrap();
         assert_eq!(read(&written).unwrap(), declared, "{written}");
     }
 

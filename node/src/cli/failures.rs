@@ -7,6 +7,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::table::{Column, Table};
 
 /// Shows the messages.
@@ -35,7 +36,7 @@ pub fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         .into_iter()
         .map(|letter| (letter.source.into(), letter.offset, letter.at, "dead letter", letter.reason));
     for (source, offset, at, what, reason) in parked.chain(letters) {
-        table.row(vec![format!("{source} {offset}").into(), time(at).into(), what.into(), reason.into()]);
+        table.row(vec![format!("{source} {offset}").into(), time(at).into(), own(what).into(), own(reason).into()]);
     }
     session.screen.table(&table);
     if has_more {

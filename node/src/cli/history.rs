@@ -7,6 +7,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::rules_text::rules;
 use crate::cli::table::{Cell, Column, Table, Tone};
 
@@ -29,7 +30,8 @@ pub fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     ]);
     for RulesView { version, since, until, filter, body_format, transform } in &versions {
         let until = until.map_or_else(|| Cell::toned("now", Tone::Good), |until| time(until).into());
-        let reported = rules(filter, *body_format, transform).into_iter().map(|(what, text)| format!("{what} {text}"));
+        let reported =
+            rules(filter, *body_format, transform).into_iter().map(|(what, text)| format!("{} {text}", own(what)));
         let reported = reported.collect::<Vec<_>>().join("; ");
         table.row(vec![version.to_string().into(), time(*since).into(), until, reported.into()]);
     }
@@ -43,7 +45,11 @@ pub fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     for partition in &partitions {
         let from = partition.activations.iter().map(|held| format!("{} from {}", held.version, held.from));
         let next = partition.source_next.map_or_else(String::new, |next| next.to_string());
-        table.row(vec![partition.source.to_string().into(), next.into(), from.collect::<Vec<_>>().join(", ").into()]);
+        table.row(vec![
+            partition.source.to_string().into(),
+            next.into(),
+            from.map(own).collect::<Vec<_>>().join(", ").into(),
+        ]);
     }
     session.screen.table(&table);
     Ok(Exit::Done)

@@ -21,6 +21,7 @@ use crate::cli::args::{
 use crate::cli::exit::{Exit, Failure, read};
 use crate::cli::http::segment;
 use crate::cli::instance_change;
+use crate::cli::language::own;
 use crate::cli::parse::SecretArgument;
 use crate::cli::stream_text::{effects, query};
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -242,8 +243,8 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     }
     let instance: InstanceView = session.api.read(&answer)?;
     let rocketmq = &instance.rocketmq;
-    let tls = rocketmq.tls.as_ref().map_or("none, plain connections".to_owned(), |tls| {
-        let name = tls.server_name.as_ref().map(|name| format!(", as {name}")).unwrap_or_default();
+    let tls = rocketmq.tls.as_ref().map_or(own("none, plain connections"), |tls| {
+        let name = tls.server_name.as_ref().map(|name| own(format!(", as {name}"))).unwrap_or_default();
         format!("{}{name}", tls.certificate_authority_file)
     });
     let none = || "none".to_owned();
@@ -252,16 +253,16 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     for (what, value) in [
         ("instance", instance.name.to_string()),
         ("region", instance.region.to_string()),
-        ("run by", instance.kind.words().to_owned()),
+        ("run by", own(instance.kind.words())),
         ("name servers", rocketmq.name_servers.join(", ")),
         ("protocol", if rocketmq.protocol == Protocol::Grpc { "gRPC" } else { "remoting" }.to_owned()),
         ("administration", some(rocketmq.administration.join(", "))),
-        ("cluster", rocketmq.cluster.clone().unwrap_or_else(|| "the only one".to_owned())),
+        ("cluster", rocketmq.cluster.clone().unwrap_or_else(|| own("the only one"))),
         ("access key", rocketmq.access_key.clone().unwrap_or_else(none)),
         ("secret", rocketmq.secret.clone().unwrap_or_else(none)),
         ("security token", rocketmq.security_token.clone().unwrap_or_else(none)),
         ("credentials", rocketmq.credentials.clone().unwrap_or_else(none)),
-        ("signs with", signs_with(instance.signs_with.as_ref())),
+        ("signs with", own(signs_with(instance.signs_with.as_ref()))),
         ("TLS", tls),
         ("network", rocketmq.network.as_ref().map_or_else(none, ToString::to_string)),
         ("identity", instance.identity.to_string()),
@@ -269,7 +270,7 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         ("version", instance.version.to_string()),
         ("registered", time(instance.created_at)),
     ] {
-        session.screen.line(format!("  {what:<14}  {value}"));
+        session.screen.field(what, 16, &value);
     }
     Ok(Exit::Done)
 }
@@ -344,8 +345,8 @@ pub fn findings(findings: &[Finding]) -> Table {
         let cells = [
             Cell::from(kind),
             Cell::toned(verdict, tone),
-            finding.subject.as_str().into(),
-            finding.message.as_str().into(),
+            own(finding.subject.as_str()).into(),
+            own(finding.message.as_str()).into(),
         ];
         table.row(cells.into());
         if let Some(error) = &finding.error {

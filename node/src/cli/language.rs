@@ -33,9 +33,28 @@ pub fn current() -> Language {
     CURRENT.get()
 }
 
+/// Translates a message. Data of users in it must be single words, or [`causeway_texts::literal`].
 #[must_use]
 pub fn translate(message: &str) -> Cow<'_, str> {
     current().translate(message)
+}
+
+/// Translates words of ours for a cell or a field. These show all other texts as they are.
+#[must_use]
+pub fn own(words: impl AsRef<str>) -> String {
+    translate(words.as_ref()).into_owned()
+}
+
+/// Translates a phrase that has no digit of its own, and then fills in data of users.
+#[must_use]
+pub fn own_around(data: [&str; 2], phrase: impl FnOnce([&str; 2]) -> String) -> String {
+    let [first, second] = data;
+    let filled = |sign| match sign {
+        '1' => first.to_owned(),
+        '2' => second.to_owned(),
+        _ => sign.to_string(),
+    };
+    own(phrase(["1", "2"])).chars().map(filled).collect()
 }
 
 /// A command with its help, and that of all below it, in the current language.

@@ -2,6 +2,7 @@
 
 use causeway_api::StreamView;
 use causeway_api::about::AboutSettings;
+use causeway_api::expected::reworded;
 use causeway_api::link::{
     CreateLink, GroupList, LinkPlan, LinkView, MappingSettings, PolicySettings, SelectionSettings,
 };
@@ -15,6 +16,7 @@ use crate::cli::args::Format;
 use crate::cli::args::link::{CreateLinkArguments, LinkCommand, SelectionOptions, UpdateLinkArguments};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::parse::start_text;
 use crate::cli::rule::rule_text;
 use crate::cli::stream_text::{done, effects, query, shown, word};
@@ -217,7 +219,7 @@ fn put_into(selection: SelectionOptions, link: &mut CreateLink) -> Result<(), Fa
 fn parse_policies(typed: &str) -> Result<Vec<PolicySettings>, Failure> {
     serde_json::from_str(typed).map_err(|error| {
         let example = r#"[{"topics":["orders*"],"filter":{"tag":"paid"}}]"#;
-        Failure::usage(format!("--policies has no policies: {error}; write them as {example}"))
+        Failure::usage(format!("--policies has no policies: {}; write them as {example}", reworded(&error)))
     })
 }
 
@@ -302,10 +304,10 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
             Cell::from(link.name.to_string()),
             Cell::toned(word, tone),
             link.source.to_string().into(),
-            format!("{} {ways}", link.target).trim_end().into(),
+            own(format!("{} {ways}", link.target).trim_end()).into(),
             link.figures.streams.to_string().into(),
             or_unknown(link.figures.lag_messages).into(),
-            seconds_or_unknown(link.figures.rpo_seconds).into(),
+            own(seconds_or_unknown(link.figures.rpo_seconds)).into(),
             rate(link.figures.copied_messages_per_second).into(),
         ]);
     }
@@ -321,7 +323,7 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     }
     let link: LinkView = session.api.read(&answer)?;
     for (title, text) in details(&link) {
-        session.screen.line(format!("  {title:<12}{text}"));
+        session.screen.field(title, 12, &text);
     }
     let mut table = Table::new(vec![
         Column::left("TOPIC"),
@@ -340,8 +342,8 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
             stream.target.topic.into(),
             stream.name.to_string().into(),
             or_unknown(stream.figures.lag_messages).into(),
-            seconds_or_unknown(stream.figures.rpo_seconds).into(),
-            stream.condition.why.unwrap_or_default().into(),
+            own(seconds_or_unknown(stream.figures.rpo_seconds)).into(),
+            own(stream.condition.why.unwrap_or_default()).into(),
         ]);
     }
     if !table.is_empty() {
@@ -378,7 +380,7 @@ fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
             group.home.map_or_else(|| "?".to_owned(), |home| home.to_string()).into(),
             group.queues.to_string().into(),
             or_unknown(group.repeated_messages).into(),
-            group.why.or(group.held_back).unwrap_or_default().into(),
+            own(group.why.or(group.held_back).unwrap_or_default()).into(),
         ]);
     }
     session.screen.table(&table);
@@ -453,6 +455,7 @@ fn details(link: &LinkView) -> Vec<(&'static str, String)> {
         let settings = counted(u64::try_from(differences).unwrap_or(u64::MAX), "setting");
         rows.push(("drift", format!("{settings} with another value: causeway link drift {}", link.name)));
     }
+    rows.iter_mut().for_each(|(_, words)| *words = own(&*words));
     if !link.about.description.is_empty() {
         rows.push(("about", link.about.description.clone()));
     }

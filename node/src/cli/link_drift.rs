@@ -8,6 +8,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::WORK_TIMEOUT;
+use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::word;
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -101,12 +102,12 @@ fn row(difference: DifferenceView, fourth: Cell) -> Vec<Cell> {
     let DifferenceView { kind, name, setting, at_primary, at_standby, why, by_hand, .. } = difference;
     let by_hand = by_hand.map(|what| format!("; by hand: {what}")).unwrap_or_default();
     vec![
-        format!("{} {name}", word(&kind)).into(),
-        setting.into(),
-        at_primary.into(),
-        at_standby.into(),
+        own(format!("{} {name}", word(&kind))).into(),
+        own(setting).into(),
+        own(at_primary).into(),
+        own(at_standby).into(),
         fourth,
-        format!("{why}{by_hand}").into(),
+        own(format!("{why}{by_hand}")).into(),
     ]
 }
 

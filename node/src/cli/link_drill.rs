@@ -12,6 +12,7 @@ use crate::cli::args::Format;
 use crate::cli::args::link::DrillCommand;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::{effects, query};
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -84,7 +85,7 @@ pub(super) fn show(session: &mut Session, answer: &Value) -> Result<Option<Drill
             grouped(*messages_left).into(),
             consumed_to.map(time).unwrap_or_default().into(),
             Cell::toned(word, tone),
-            why.as_str().into(),
+            own(why.as_str()).into(),
         ]);
     }
     if table.is_empty() {

@@ -14,6 +14,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::interrupt;
+use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::{effects, word};
 use crate::cli::table::{Column, Table};
@@ -114,8 +115,8 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
             stream.to_string().into(),
             queue.to_string().into(),
             messages.to_string().into(),
-            format!("{from} to {}", to.saturating_sub(1)).into(),
-            format!("{} to {}", time(oldest), time(newest)).into(),
+            own(format!("{from} to {}", to.saturating_sub(1))).into(),
+            own(format!("{} to {}", time(oldest), time(newest))).into(),
         ]);
     }
     session.screen.table(&table);

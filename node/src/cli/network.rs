@@ -14,6 +14,7 @@ use crate::cli::args::network::{LimitArguments, NetworkArguments, NetworkCommand
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
 use crate::cli::instance::secrets;
+use crate::cli::language::own;
 use crate::cli::stream_text::{done, effects, query};
 use crate::cli::table::{Column, Table};
 
@@ -190,7 +191,7 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
         let network: NetworkView = session.api.read(item)?;
         table.row(vec![
             network.name.to_string().into(),
-            network.paths.iter().map(path_text).collect::<Vec<_>>().join(", ").into(),
+            own(network.paths.iter().map(path_text).collect::<Vec<_>>().join(", ")).into(),
             allowed(&network).into(),
             instances(&network).into(),
         ]);
@@ -209,16 +210,16 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     let aliases: Vec<&str> = network.aliases.iter().map(String::as_str).collect();
     let mut rows = vec![("network", network.name.to_string())];
     rows.extend((!aliases.is_empty()).then(|| ("also called", aliases.join(", "))));
-    rows.extend(network.paths.iter().map(|path| ("path", path_text(path))));
-    rows.extend(network.address_map.iter().map(|(from, to)| ("address", format!("{from} is at {to}"))));
+    rows.extend(network.paths.iter().map(|path| ("path", own(path_text(path)))));
+    rows.extend(network.address_map.iter().map(|(from, to)| ("address", own(format!("{from} is at {to}")))));
     rows.extend([
         ("allows", allowed(&network)),
-        ("each node", limits_text(&network.limits)),
+        ("each node", own(limits_text(&network.limits))),
         ("instances", instances(&network)),
         ("version", network.version.to_string()),
         ("made", time(network.created_at)),
     ]);
-    rows.iter().for_each(|(what, value)| session.screen.line(format!("  {what:<11}  {value}")));
+    rows.iter().for_each(|(what, value)| session.screen.field(what, 13, value));
     Ok(Exit::Done)
 }
 

@@ -7,7 +7,7 @@ use causeway_cluster::REMOVED_MESSAGE;
 use causeway_core::format::{UNKNOWN, ago, bytes, counted, grouped, or_unknown, seconds};
 use causeway_core::ids::{NodeId, Timestamp};
 
-use crate::cli::language::translate;
+use crate::cli::language::{own, translate};
 use crate::cli::table::{Cell, Column, Table, Tone, wrap};
 
 /// Table of nodes with their problems, followed by members of the Raft group that are no nodes.
@@ -83,7 +83,13 @@ fn strange_cells(member: &StrangeMember, wide: bool) -> Vec<Cell> {
     cells.extend(std::iter::repeat_with(unknown).take(5));
     if wide {
         let connection = member.connection.clone().unwrap_or_else(|| UNKNOWN.to_owned());
-        cells.extend([unknown(), connection.into(), unknown(), unknown(), or_unknown(member.behind_entries).into()]);
+        cells.extend([
+            unknown(),
+            own(connection).into(),
+            unknown(),
+            unknown(),
+            or_unknown(member.behind_entries).into(),
+        ]);
         cells.extend(std::iter::repeat_with(unknown).take(9));
     }
     cells
@@ -99,20 +105,20 @@ fn cells(node: &NodeView, wide: bool, now: Timestamp) -> Vec<Cell> {
         Cell::from(format!("{}{}", node.name, if node.answers { " *" } else { "" })),
         node.id.to_string().into(),
         node.region.to_string().into(),
-        role(node).into(),
+        own(role(node)).into(),
         Cell::toned(state, tone),
-        partitions(node).into(),
+        own(partitions(node)).into(),
         of(|figures| figures.apply_lag_entries).into(),
         lease(figures),
         of(|figures| figures.relay.served_streams).into(),
-        started.into(),
+        own(started).into(),
     ];
     if wide {
         let connection = if node.answers { "this node" } else { node.connection.as_deref().unwrap_or(UNKNOWN) };
         let size = |read: fn(&NodeFigures) -> u64| figures.map_or_else(|| UNKNOWN.to_owned(), |of| bytes(read(of)));
         cells.extend([
             Cell::from(node.address.clone().unwrap_or_else(|| UNKNOWN.to_owned())),
-            connection.to_owned().into(),
+            own(connection).into(),
             of(|figures| figures.term).into(),
             of(|figures| figures.applied_index).into(),
             or_unknown(node.behind_entries).into(),
@@ -185,8 +191,8 @@ fn lease(figures: Option<&NodeFigures>) -> Cell {
     match figures.map(|figures| (figures.lease, figures.lease_seconds)) {
         None => UNKNOWN.into(),
         Some((LeaseState::None, _)) => Cell::toned("none", Tone::Bad),
-        Some((LeaseState::Unlimited, _)) => "not needed".into(),
-        Some((LeaseState::Held, left)) => left.map_or_else(|| "held".to_owned(), seconds).into(),
+        Some((LeaseState::Unlimited, _)) => own("not needed").into(),
+        Some((LeaseState::Held, left)) => own(left.map_or_else(|| "held".to_owned(), seconds)).into(),
     }
 }
 
@@ -290,7 +296,7 @@ fn counted_entries(entries: u64) -> String {
 pub fn moves_table(moves: &[MoveView], nodes: &[NodeView]) -> Table {
     let name = |id: NodeId| {
         let node = nodes.iter().find(|node| node.id == id);
-        node.map_or_else(|| format!("node {id}"), |node| node.name.to_string())
+        node.map_or_else(|| own(format!("node {id}")), |node| node.name.to_string())
     };
     let mut table =
         Table::new(vec![Column::left("STREAM"), Column::left("QUEUE"), Column::left("FROM"), Column::left("TO")]);

@@ -14,6 +14,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure, read};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::stream_text::{behind, shown};
 use crate::cli::table::{Cell, Column, Table, Tone};
 
@@ -98,9 +99,10 @@ fn cells(partition: &PartitionView, names: &BTreeMap<NodeId, Name>, wide: bool, 
         partition.epoch.to_string().into(),
         rate(figures.and_then(|figures| figures.copied_messages_per_second)).into(),
         or_unknown(lag).into(),
-        behind(figures.and_then(|figures| figures.lag_seconds), figures.and_then(|figures| figures.rpo_seconds)).into(),
+        own(behind(figures.and_then(|figures| figures.lag_seconds), figures.and_then(|figures| figures.rpo_seconds)))
+            .into(),
         offset(figures.and_then(|figures| figures.durable_next)),
-        path(partition, names).into(),
+        own(path(partition, names)).into(),
     ];
     if wide {
         let checkpoint = partition.checkpoint.as_ref();
@@ -109,7 +111,7 @@ fn cells(partition: &PartitionView, names: &BTreeMap<NodeId, Name>, wide: bool, 
             Cell::from(partition.target.to_string()),
             offset(figures.and_then(|figures| figures.source_maximum)),
             checkpoint.map_or_else(|| Cell::from("none"), |checkpoint| grouped_signed(checkpoint.source_next).into()),
-            at.map_or_else(unknown, |at| ago(at, now).into()),
+            at.map_or_else(unknown, |at| own(ago(at, now)).into()),
             grouped(partition.rewinds).into(),
         ]);
     }

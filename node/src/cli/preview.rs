@@ -8,14 +8,18 @@ use causeway_api::rule::RuleOutcome;
 use causeway_api::{CreateStream, StreamView};
 use causeway_core::format::{counted, time};
 use causeway_rocketmq::wire::properties::{Disposition, reserved};
+use causeway_texts::literal;
 
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::args::stream::PreviewArguments;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::rule::said;
+use crate::cli::screen::field;
 use crate::cli::table::{Cell, Column, Table};
+use crate::printable::one_line;
 
 /// Shows the result for each message.
 ///
@@ -76,7 +80,7 @@ fn table(messages: &[PreviewedMessage]) -> Table {
             format!("{} {}", message.source, message.offset).into(),
             time(message.stored_at).into(),
             Cell::toned(if message.outcome == RuleOutcome::Kept { "copied" } else { word }, tone),
-            why(message).into(),
+            own(why(message)).into(),
         ]);
     }
     table
@@ -95,7 +99,7 @@ fn why(message: &PreviewedMessage) -> String {
 fn changes(original: &MessageView, outgoing: &MessageView) -> String {
     let mut changed = Vec::new();
     if (&original.body, original.body_bytes) != (&outgoing.body, outgoing.body_bytes) {
-        changed.push("body");
+        changed.push("body".into());
     }
     let all = original.properties.keys().chain(outgoing.properties.keys());
     let mut differs: Vec<&str> = all
@@ -108,7 +112,7 @@ fn changes(original: &MessageView, outgoing: &MessageView) -> String {
         .collect();
     differs.sort_unstable();
     differs.dedup();
-    changed.extend(differs);
+    changed.extend(differs.into_iter().map(literal));
     if changed.is_empty() { "every rule keeps it".to_owned() } else { format!("changed: {}", changed.join(", ")) }
 }
 
@@ -136,7 +140,7 @@ pub fn message_lines(title: &str, message: &MessageView) -> [String; 2] {
     let MessageView { properties, body, body_is_base64, is_cut, .. } = message;
     let more = if *is_cut { "..." } else { "" };
     let form = if *body_is_base64 { " (base64)" } else { "" };
-    [format!("  {title:<10} {}", listed(properties)), format!("  {:<10} {body}{more}{form}", "")]
+    [field(title, 11, &one_line(&listed(properties))), field("", 11, &format!("{body}{more}{form}"))]
 }
 
 fn listed(properties: &BTreeMap<String, String>) -> String {

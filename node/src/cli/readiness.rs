@@ -6,6 +6,7 @@ use causeway_core::format::{UNKNOWN, counted, seconds};
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::table::{Cell, Column, Table, Tone};
 
@@ -45,7 +46,12 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     for check in checks {
         let (word, tone) = shown(check.verdict);
         let advice = check.advice.unwrap_or_default();
-        table.row(vec![check.subject.into(), Cell::toned(word, tone), check.message.into(), advice.into()]);
+        table.row(vec![
+            own(check.subject).into(),
+            Cell::toned(word, tone),
+            own(check.message).into(),
+            own(advice).into(),
+        ]);
     }
     session.screen.table(&table);
     Ok(exit)

@@ -17,6 +17,7 @@ use crate::cli::args::Format;
 use crate::cli::args::rule::RuleTestArguments;
 use crate::cli::args::stream::RuleOptions;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::language::own;
 use crate::cli::preview::message_lines;
 use crate::cli::screen::Screen;
 use crate::cli::stream_options::parse_transform;
@@ -138,7 +139,7 @@ fn show(answer: &RuleTestAnswer, format: Format, screen: &mut Screen) {
         let mut table = Table::new(vec![Column::left("RULE"), Column::left("SAYS"), Column::left("WHY").wrapped()]);
         for RuleVerdict { rule, outcome, why } in &answer.rules {
             let (word, tone) = said(*outcome);
-            table.row(vec![rule.word().into(), Cell::toned(word, tone), why.as_str().into()]);
+            table.row(vec![rule.word().into(), Cell::toned(word, tone), own(why.as_str()).into()]);
         }
         screen.table(&table);
     }

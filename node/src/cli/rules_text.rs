@@ -5,6 +5,7 @@ use causeway_core::delivery::{ErrorsTolerance, Guarantee, RetryPolicy};
 use causeway_core::format::{bytes, counted, grouped};
 use causeway_core::rules::{BodyFormat, FieldRule, TransformRules};
 
+use crate::cli::language::own_around;
 use crate::cli::stream_text::word;
 
 /// Name and value of a setting.
@@ -35,7 +36,7 @@ fn field(FieldRule { form, value, template }: &FieldRule) -> String {
     let form = form.as_deref().unwrap_or("CONSTANT");
     let value = value.as_deref().unwrap_or_default();
     match template {
-        Some(template) => format!("{form} {template} with {value}"),
+        Some(template) => own_around([template, value], |[template, value]| format!("{form} {template} with {value}")),
         None => format!("{form} {value}").trim_end().to_owned(),
     }
 }

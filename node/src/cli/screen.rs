@@ -1,11 +1,64 @@
 //! Outputs of a command: results go to standard output, everything else to standard error.
 //!
 //! A closed output (`| head`) is no error; loops end when [`Screen::closed`] returns true.
+//!
+//! All output passes here, and its control characters are escaped. Only this module writes escape sequences.
 
 use std::io::{IsTerminal, Write};
 
 use crate::cli::language::translate;
-use crate::cli::table::Table;
+use crate::cli::table::{Table, Tone, count};
+use crate::cli::yaml;
+use crate::printable::{one_line, printable};
+
+/// A line whose parts have colours.
+#[derive(Debug, Clone, Default)]
+pub struct Line(Vec<(String, Tone)>);
+
+impl Line {
+    /// Appends a text.
+    #[must_use]
+    pub fn text(mut self, text: String, tone: Tone) -> Self {
+        self.0.push((text, tone));
+        self
+    }
+
+    /// Appends blanks.
+    #[must_use]
+    pub fn gap(self, width: usize) -> Self {
+        self.text(" ".repeat(width), Tone::Plain)
+    }
+
+    /// The text for a terminal, without a line end.
+    #[must_use]
+    pub fn painted(&self, colour: bool) -> String {
+        let part = |(text, tone): &(String, Tone)| {
+            let code = match if colour { *tone } else { Tone::Plain } {
+                Tone::Plain => return one_line(text).into_owned(),
+                Tone::Good => "32",
+                Tone::Busy => "33",
+                Tone::Bad => "1;31",
+                Tone::Quiet => "2",
+            };
+            format!("\u{1b}[{code}m{}\u{1b}[0m", one_line(text))
+        };
+        self.0.iter().map(part).collect()
+    }
+}
+
+impl From<String> for Line {
+    fn from(text: String) -> Self {
+        Self::default().text(text, Tone::Plain)
+    }
+}
+
+/// Formats a label in a column of this width, and a value whose further lines stand below its first.
+#[must_use]
+pub fn field(label: &str, width: usize, value: &str) -> String {
+    let padding = width.saturating_sub(count(label)).max(1);
+    let indent = format!("\n  {:width$}", "");
+    format!("  {label}{:padding$}{}", "", value.replace('\n', &indent))
+}
 
 /// Both outputs and the properties of the terminal.
 pub struct Screen {
@@ -58,6 +111,27 @@ impl Screen {
 
     /// Writes a part of the result, without adding a line end.
     pub fn raw(&mut self, text: &str) {
+        self.write(&printable(text));
+    }
+
+    /// Writes a label in the user's language, and a value as it is.
+    pub fn field(&mut self, label: &str, width: usize, value: &str) {
+        self.verbatim(field(&translate(label), width, value));
+    }
+
+    /// Shows or hides the cursor.
+    pub fn cursor(&mut self, is_visible: bool) {
+        self.write(if is_visible { "\u{1b}[?25h" } else { "\u{1b}[?25l" });
+    }
+
+    /// Writes lines over the last `drawn` ones, and erases the rest of those.
+    pub fn redraw(&mut self, drawn: usize, lines: &[Line]) {
+        let up = if drawn > 0 { format!("\u{1b}[{drawn}A") } else { String::new() };
+        let lines: String = lines.iter().map(|line| format!("\r\u{1b}[2K{}\n", line.painted(self.colour))).collect();
+        self.write(&format!("{up}{lines}\u{1b}[J"));
+    }
+
+    fn write(&mut self, text: &str) {
         let written = self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush());
         self.closed |= written.is_err();
     }
@@ -65,13 +139,13 @@ impl Screen {
     /// Writes a line that is not part of the result.
     pub fn remark(&mut self, text: impl AsRef<str>) {
         // If standard error is closed, nobody can be informed.
-        let _ = writeln!(self.err, "{}", translate(text.as_ref()));
+        let _ = writeln!(self.err, "{}", printable(&translate(text.as_ref())));
     }
 
     /// Writes a table.
     pub fn table(&mut self, table: &Table) {
         for line in table.lines(self.width, self.colour) {
-            self.verbatim(line);
+            self.write(&format!("{line}\n"));
         }
     }
 
@@ -83,8 +157,8 @@ impl Screen {
     /// Formats a value for scripts.
     #[must_use]
     pub fn written(&self, value: &serde_json::Value) -> String {
-        let yaml = self.yaml.then(|| serde_saphyr::to_string(value).ok()).flatten();
-        yaml.map_or_else(|| format!("{value:#}"), |text| text.trim_end().to_owned())
+        let yaml = self.yaml.then(|| yaml::to_string(value).ok()).flatten();
+        yaml.map_or_else(|| format!("{value:#}"), |text| text.strip_suffix('\n').unwrap_or(&text).to_owned())
     }
 
     /// Reads the width of the terminal again, which may have changed.

@@ -6,6 +6,7 @@ use causeway_core::format::{ago, bytes, grouped, or_unknown, rate, seconds_or_un
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::language::own;
 use crate::cli::nodes::{about, removal, tasks, unfinished};
 use crate::cli::stream_text::{behind, catch_up, catch_up_details, failed, lag, reason, shown};
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -123,8 +124,8 @@ fn cells(stream: &StreamStatus, wide: bool) -> Vec<Cell> {
         Cell::from(stream.name.to_string()),
         Cell::toned(word, tone),
         rate(figures.copied_messages_per_second).into(),
-        lag(figures.lag_messages).into(),
-        behind(figures.lag_seconds, figures.rpo_seconds).into(),
+        own(lag(figures.lag_messages)).into(),
+        own(behind(figures.lag_seconds, figures.rpo_seconds)).into(),
         grouped(figures.copied_messages).into(),
     ];
     if wide {
@@ -133,11 +134,11 @@ fn cells(stream: &StreamStatus, wide: bool) -> Vec<Cell> {
             Cell::from(format!("{}/{}", stream.source.instance, stream.source.topic)),
             format!("{}/{}", stream.target.instance, stream.target.topic).into(),
             or_unknown(u64::try_from(stream.partitions).ok()).into(),
-            seconds_or_unknown(figures.rpo_seconds).into(),
+            own(seconds_or_unknown(figures.rpo_seconds)).into(),
             bytes(figures.copied_bytes).into(),
             grouped(left_out).into(),
             bytes(figures.in_flight_bytes).into(),
-            seconds_or_unknown(figures.checkpoint_age_seconds).into(),
+            own(seconds_or_unknown(figures.checkpoint_age_seconds)).into(),
         ]);
     }
     cells

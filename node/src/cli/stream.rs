@@ -210,7 +210,7 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     }
     let stream: StreamView = session.api.read(&answer)?;
     for line in details(&stream) {
-        session.screen.line(line);
+        session.screen.verbatim(line);
     }
     if stream.condition.state == RunState::CatchingUp {
         progress(session, name)?;

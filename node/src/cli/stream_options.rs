@@ -1,6 +1,7 @@
 //! Applies command line options to the settings of a stream.
 
 use causeway_api::CreateStream;
+use causeway_api::expected::reworded;
 use causeway_api::stream::RunSettings;
 use causeway_core::delivery::{BatchWindow, RetryPolicy};
 use causeway_core::name::Name;
@@ -83,7 +84,7 @@ pub fn parse_transform(typed: &str) -> Result<TransformRules, Failure> {
     let typed = if typed.trim().is_empty() { "{}" } else { typed };
     serde_json::from_str(typed).map_err(|error| {
         let example = r#"{"body":{"form":"JSONPATH","value":"$.data.body.order"}}"#;
-        Failure::usage(format!("--transform is no transform: {error}; write it as {example}"))
+        Failure::usage(format!("--transform is no transform: {}; write it as {example}", reworded(&error)))
     })
 }
 

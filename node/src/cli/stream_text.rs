@@ -14,8 +14,10 @@ use serde_json::Value;
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure, read};
+use crate::cli::language::own;
 use crate::cli::parse::start_text;
 use crate::cli::rules_text::{delivery, rules};
+use crate::cli::screen::field;
 use crate::cli::table::Tone;
 
 /// Maximum number of differences shown with a stream.
@@ -218,7 +220,7 @@ pub fn plan(plan: &StreamPlan) -> Vec<String> {
     lines
 }
 
-/// All details of a stream.
+/// All details of a stream, in the user's language.
 #[must_use]
 pub fn details(stream: &StreamView) -> Vec<String> {
     let now = clock::now();
@@ -228,10 +230,10 @@ pub fn details(stream: &StreamView) -> Vec<String> {
     let is_blocked = stream.condition.state == RunState::Blocked;
     let beginning = [
         ("stream", stream.name.to_string()),
-        ("state", format!("{} for {}", stream.condition.label(), ago(stream.condition.since, now))),
-        ("why", stream.condition.why.clone().unwrap_or_default()),
-        ("", stream.condition.code.as_deref().map(read).unwrap_or_default()),
-        ("retry", if is_blocked { next_attempt(stream.condition.retry_at, now) } else { String::new() }),
+        ("state", own(format!("{} for {}", stream.condition.label(), ago(stream.condition.since, now)))),
+        ("why", stream.condition.why.as_ref().map(own).unwrap_or_default()),
+        ("", stream.condition.code.as_deref().map(read).map(own).unwrap_or_default()),
+        ("retry", if is_blocked { own(next_attempt(stream.condition.retry_at, now)) } else { String::new() }),
         ("for", stream.about.description.clone()),
         (
             "labels",
@@ -239,7 +241,7 @@ pub fn details(stream: &StreamView) -> Vec<String> {
         ),
         ("from", format!("{}/{}", stream.source.instance, stream.source.topic)),
         ("to", format!("{}/{}", stream.target.instance, stream.target.topic)),
-        ("mapping", mapping(stream)),
+        ("mapping", own(mapping(stream))),
         ("start", start_text(stream.source.start)),
         ("filter at", unusual(&stream.source.filter_at)),
         ("group", stream.source.consumer_group.clone().unwrap_or_default()),
@@ -284,8 +286,9 @@ pub fn details(stream: &StreamView) -> Vec<String> {
         ("id", format!("{}, generation {}, version {}", stream.id, stream.generation, stream.version)),
     ];
     let rules = rules(&stream.source.filter, stream.source.body_format, &stream.transform);
-    let rows = beginning.into_iter().chain(rules).chain(delivery(&stream.run)).chain(now_so);
-    rows.filter(|(_, value)| !value.is_empty()).map(|(what, value)| format!("  {what:<14}  {value}")).collect()
+    let in_our_words = delivery(&stream.run).into_iter().chain(now_so).map(|(what, words)| (what, own(words)));
+    let rows = beginning.into_iter().chain(rules).chain(in_our_words);
+    rows.filter(|(_, value)| !value.is_empty()).map(|(what, value)| field(&own(what), 16, &value)).collect()
 }
 
 /// Rule that selects the target queue of a message; empty if it is the queue with the same number.

@@ -7,7 +7,9 @@
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr as _};
 
-use crate::cli::language::translate;
+use crate::cli::language::{current, own};
+use crate::cli::screen::Line;
+use crate::printable::one_line;
 
 /// Alignment of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,22 +76,7 @@ pub enum Tone {
     Quiet,
 }
 
-impl Tone {
-    /// Colours the text, if enabled.
-    #[must_use]
-    pub fn paint(self, text: &str, colour: bool) -> String {
-        let code = match self {
-            Self::Plain => return text.to_owned(),
-            Self::Good => "32",
-            Self::Busy => "33",
-            Self::Bad => "1;31",
-            Self::Quiet => "2",
-        };
-        if colour { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
-    }
-}
-
-/// A field of a table.
+/// A field of a table. One that is made from a text is data, and is not translated.
 #[derive(Debug, Clone)]
 pub struct Cell {
     text: String,
@@ -97,27 +84,29 @@ pub struct Cell {
 }
 
 impl Cell {
-    pub fn toned(text: impl Into<String>, tone: Tone) -> Self {
-        Self { text: printable(translate(&text.into()).into_owned()), tone }
+    /// A state in our words, which are translated.
+    pub fn toned(words: impl AsRef<str>, tone: Tone) -> Self {
+        Self::data(&own(words), tone)
+    }
+
+    #[must_use]
+    pub fn data(text: &str, tone: Tone) -> Self {
+        // Escapes take room, so they are made before the layout.
+        Self { text: one_line(text).into_owned(), tone }
     }
 }
 
 impl<T: Into<String>> From<T> for Cell {
     fn from(text: T) -> Self {
-        Self::toned(text, Tone::Plain)
+        Self::data(&text.into(), Tone::Plain)
     }
-}
-
-/// Replaces control characters, so that texts from others cannot move the cursor or start a line.
-fn printable(text: String) -> String {
-    if text.contains(char::is_control) { text.replace(char::is_control, "\u{fffd}") } else { text }
 }
 
 /// A row with the notes below it.
 #[derive(Debug, Clone, Default)]
 struct Row {
     cells: Vec<Cell>,
-    notes: Vec<(String, Tone)>,
+    notes: Vec<Cell>,
 }
 
 #[derive(Debug, Clone)]
@@ -145,10 +134,10 @@ impl Table {
         self.rows.push(Row { cells, notes: Vec::new() });
     }
 
-    /// Adds a note below the last row.
+    /// Adds a message of ours below the last row.
     pub fn note(&mut self, text: impl Into<String>, tone: Tone) {
         if let Some(row) = self.rows.last_mut() {
-            row.notes.push((translate(&text.into()).into_owned(), tone));
+            row.notes.push(Cell::toned(text.into(), tone));
         }
     }
 
@@ -157,19 +146,26 @@ impl Table {
         self.rows.is_empty()
     }
 
-    /// Formats the table. No line is longer than `width` characters, not counting colour codes.
+    /// Formats the table as texts.
     #[must_use]
     pub fn lines(&self, width: usize, colour: bool) -> Vec<String> {
+        self.layout(width).iter().map(|line| line.painted(colour)).collect()
+    }
+
+    /// Lays out the table. No line is wider than `width`.
+    #[must_use]
+    pub fn layout(&self, width: usize) -> Vec<Line> {
         let kept = self.fit(width);
         let mut lines = Vec::new();
-        let titles: Vec<Cell> = self.columns.iter().map(|column| Cell::toned(column.title, Tone::Quiet)).collect();
-        lines.extend(self.row_lines(&titles, &kept, colour));
+        let titles: Vec<Cell> =
+            self.columns.iter().map(|column| Cell::data(current().heading(column.title), Tone::Quiet)).collect();
+        lines.extend(self.row_lines(&titles, &kept));
         for row in &self.rows {
-            lines.extend(self.row_lines(&row.cells, &kept, colour));
-            for (note, tone) in &row.notes {
+            lines.extend(self.row_lines(&row.cells, &kept));
+            for Cell { text: note, tone } in &row.notes {
                 let lead = INDENT.saturating_add(GAP);
                 for part in wrap(note, width.saturating_sub(lead)) {
-                    lines.push(format!("{:lead$}{}", "", tone.paint(&part, colour)));
+                    lines.push(Line::default().gap(lead).text(part, *tone));
                 }
             }
         }
@@ -180,7 +176,7 @@ impl Table {
     fn fit(&self, width: usize) -> Vec<Option<usize>> {
         let natural = self.columns.iter().enumerate().map(|(position, column)| {
             let cells = self.rows.iter().filter_map(|row| row.cells.get(position));
-            cells.map(|cell| count(&cell.text)).chain([count(&translate(column.title))]).max()
+            cells.map(|cell| count(&cell.text)).chain([count(current().heading(column.title))]).max()
         });
         let mut kept: Vec<Option<usize>> = natural.collect();
         let total = |kept: &[Option<usize>]| {
@@ -213,8 +209,8 @@ impl Table {
     }
 
     /// Formats a row, as several lines if the last column is wrapped.
-    fn row_lines(&self, cells: &[Cell], kept: &[Option<usize>], colour: bool) -> Vec<String> {
-        let mut line = " ".repeat(INDENT);
+    fn row_lines(&self, cells: &[Cell], kept: &[Option<usize>]) -> Vec<Line> {
+        let mut line = Line::default().gap(INDENT);
         let mut behind = Vec::new();
         let mut offset = INDENT;
         let fields = self.columns.iter().zip(kept).zip(cells);
@@ -224,21 +220,20 @@ impl Table {
             let text = if column.wraps && position == last {
                 let mut parts = wrap(&cell.text, width).into_iter();
                 let first = parts.next().unwrap_or_default();
-                behind = parts.map(|part| format!("{:offset$}{}", "", cell.tone.paint(&part, colour))).collect();
+                behind = parts.map(|part| Line::default().gap(offset).text(part, cell.tone)).collect();
                 first
             } else {
                 cut(&cell.text, width)
             };
             offset = offset.saturating_add(width).saturating_add(GAP);
-            let padding = " ".repeat(width.saturating_sub(count(&text)));
-            let painted = cell.tone.paint(&text, colour);
-            match column.side {
-                Side::Right => line.extend([padding.as_str(), painted.as_str()]),
-                Side::Left if position == last => line.push_str(&painted),
-                Side::Left => line.extend([painted.as_str(), padding.as_str()]),
-            }
+            let padding = width.saturating_sub(count(&text));
+            line = match column.side {
+                Side::Right => line.gap(padding).text(text, cell.tone),
+                Side::Left if position == last => line.text(text, cell.tone),
+                Side::Left => line.text(text, cell.tone).gap(padding),
+            };
             if position != last {
-                line.push_str(&" ".repeat(GAP));
+                line = line.gap(GAP);
             }
         }
         behind.insert(0, line);
@@ -255,8 +250,9 @@ pub fn count(text: &str) -> usize {
 /// Cuts a text to a width.
 #[must_use]
 pub fn cut(text: &str, width: usize) -> String {
-    if count(text) <= width {
-        return text.to_owned();
+    let text = one_line(text);
+    if count(&text) <= width {
+        return text.into_owned();
     }
     let mut left = width.saturating_sub(1);
     let mut fits = |letter: &char| {

@@ -1,6 +1,7 @@
 //! Tests commands against a small server with prepared responses: exit codes, messages and requests.
 
 mod apply;
+mod data;
 mod link_queues;
 mod streams;
 mod tls;

@@ -9,6 +9,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::table::{Column, Table};
 
 /// Maximum number of offsets shown for each kind of difference.
@@ -78,9 +79,9 @@ pub(super) fn show(session: &mut Session, partitions: &[(&str, &PartitionVerific
             table.row(vec![
                 (*stream).into(),
                 source.to_string().into(),
-                what.word().into(),
+                own(what.word()).into(),
                 offsets.len().to_string().into(),
-                reported.join(", ").into(),
+                own(reported.join(", ")).into(),
             ]);
         }
     }

@@ -33,6 +33,7 @@ use crate::cli::new_file::NewFile;
 use crate::cli::table::cut;
 use crate::cli::verify::{not_copied, show};
 use crate::cli::watch::Drawing;
+use crate::printable::printable;
 use crate::shutdown::Signals;
 
 /// Number of messages in a request, and the minimum if an instance is too slow for that.
@@ -99,7 +100,8 @@ fn whole(
         session.screen.remark(format!("interrupted after {done}: there is no report, and nothing in the audit trail"));
         return Ok(Exit::Failed);
     }
-    let text = format!("{:#}\n", json!(report));
+    // The file, the output and the hash must have the same bytes.
+    let text = printable(&format!("{:#}\n", json!(report))).into_owned();
     if let Some(file) = file {
         file.finish(&text)?;
     }

@@ -17,7 +17,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::language::translate;
 use crate::cli::nodes::{about, removal, tasks};
-use crate::cli::screen::Screen;
+use crate::cli::screen::{Line, Screen};
 use crate::cli::status::{PATH, nothing, table, title};
 use crate::cli::stream_text::headline;
 use crate::cli::table::cut;
@@ -80,7 +80,7 @@ fn look(session: &mut Session, drawing: &mut Drawing, seen: &mut Option<Instant>
 fn show(session: &mut Session, drawing: &mut Drawing, answer: &Value, status: &StatusAnswer) {
     let screen = &mut session.screen;
     if session.format == Format::Json {
-        screen.line(answer.to_string());
+        screen.verbatim(answer.to_string());
     } else if screen.live {
         screen.measure();
         let lines = frame(status, session.format == Format::Wide, screen);
@@ -95,19 +95,20 @@ fn show(session: &mut Session, drawing: &mut Drawing, answer: &Value, status: &S
 }
 
 /// Lines of an update.
-fn frame(status: &StatusAnswer, wide: bool, screen: &Screen) -> Vec<String> {
+fn frame(status: &StatusAnswer, wide: bool, screen: &Screen) -> Vec<Line> {
     let mut lines = vec![cut(&translate(&title(status)), screen.width)];
     let whole = about(status).into_iter().chain(removal(status.raft.removed.as_deref()));
     lines.extend(whole.map(|line| cut(&translate(&line), screen.width)));
     lines.extend(tasks(&status.nodes, wide, screen.width));
     lines.push(String::new());
+    let mut lines: Vec<Line> = lines.into_iter().map(Line::from).collect();
     if status.streams.is_empty() {
-        lines.push(cut(&translate(nothing(status)), screen.width));
+        lines.push(cut(&translate(nothing(status)), screen.width).into());
     } else {
-        lines.extend(table(status, wide).lines(screen.width, screen.colour));
+        lines.extend(table(status, wide).layout(screen.width));
     }
-    lines.push(String::new());
-    lines.push(cut(&translate(&format!("  {}   Ctrl-C to end", time(status.at))), screen.width));
+    lines.push(Line::default());
+    lines.push(cut(&translate(&format!("  {}   Ctrl-C to end", time(status.at))), screen.width).into());
     lines
 }
 
@@ -132,32 +133,22 @@ impl Drawing {
     /// Hides the cursor on a terminal.
     pub fn begin(&mut self, screen: &mut Screen) {
         if screen.live {
-            screen.raw("\u{1b}[?25l");
+            screen.cursor(false);
             self.hidden = true;
         }
     }
 
     /// Replaces the lines that were drawn before.
-    pub fn draw(&mut self, screen: &mut Screen, lines: Vec<String>) {
-        let mut text = String::new();
-        if self.drawn > 0 {
-            text.push_str(&format!("\u{1b}[{}A", self.drawn));
-        }
-        for line in &lines {
-            text.push_str("\r\u{1b}[2K");
-            text.push_str(line);
-            text.push('\n');
-        }
-        // Removes the rest, if there were more lines before.
-        text.push_str("\u{1b}[J");
-        screen.raw(&text);
+    pub fn draw(&mut self, screen: &mut Screen, lines: Vec<impl Into<Line>>) {
+        let lines: Vec<Line> = lines.into_iter().map(Into::into).collect();
+        screen.redraw(self.drawn, &lines);
         self.drawn = lines.len();
     }
 
     /// Shows the cursor again.
     pub fn end(&mut self, screen: &mut Screen) {
         if std::mem::take(&mut self.hidden) {
-            screen.raw("\u{1b}[?25h");
+            screen.cursor(true);
         }
     }
 }
@@ -174,11 +165,10 @@ mod tests {
         let mut drawing = Drawing::new();
         drawing.begin(&mut screen);
         drawing.draw(&mut screen, vec!["one".to_owned(), "two".to_owned()]);
-        drawing.draw(&mut screen, vec!["three".to_owned()]);
+        drawing.draw(&mut screen, vec!["three\n\u{1b}[2J".to_owned()]);
         drawing.end(&mut screen);
         drawing.end(&mut screen);
-        let expected =
-            "\u{1b}[?25l\r\u{1b}[2Kone\n\r\u{1b}[2Ktwo\n\u{1b}[J\u{1b}[2A\r\u{1b}[2Kthree\n\u{1b}[J\u{1b}[?25h";
+        let expected = "\u{1b}[?25l\r\u{1b}[2Kone\n\r\u{1b}[2Ktwo\n\u{1b}[J\u{1b}[2A\r\u{1b}[2Kthree\\n\\u001b[2J\n\u{1b}[J\u{1b}[?25h";
         assert_eq!(out.text(), expected);
     }
 }

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use causeway_core::file_text::{is_invisible, name_of, without_comment};
 use serde::de::DeserializeOwned;
 
+use crate::cli::yaml;
+
 /// Maximum number of faults that are searched for.
 const MAXIMUM_FAULTS: usize = 20;
 
@@ -15,7 +17,7 @@ const MAXIMUM_FAULTS: usize = 20;
 /// # Errors
 /// All faults that can be found, by line.
 pub(super) fn read<T: DeserializeOwned>(text: &str) -> Result<T, Vec<String>> {
-    let first = match parse(text) {
+    let first = match yaml::from_str(text) {
         Ok(read) => return Ok(read),
         Err(error) => error,
     };
@@ -24,22 +26,17 @@ pub(super) fn read<T: DeserializeOwned>(text: &str) -> Result<T, Vec<String>> {
     // A parser stops at the first fault. The entry with that fault is left out to find those of the others.
     for _ in 0..MAXIMUM_FAULTS {
         let Some(error) = next else { break };
-        let number = error.location().and_then(|place| usize::try_from(place.line()).ok()).unwrap_or(0);
+        let number = error.line;
         faults.entry(number).or_insert_with(|| {
             let line = number.checked_sub(1).and_then(|before| text.lines().nth(before));
             line.and_then(unusual_sign).map_or_else(|| error.to_string(), |cause| format!("line {number}: {cause}"))
         });
         next = without_entry(&rest, number).and_then(|shorter| {
             rest = shorter;
-            parse::<T>(&rest).err()
+            yaml::from_str::<T>(&rest).err()
         });
     }
     Err(faults.into_values().collect())
-}
-
-fn parse<T: DeserializeOwned>(text: &str) -> Result<T, serde_saphyr::Error> {
-    // A snippet of the file in a message could contain a secret.
-    serde_saphyr::from_str_with_options(text, serde_saphyr::options! { with_snippet: false })
 }
 
 /// Lines with tabs, and with signs that mean something else in YAML where a text begins.

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, PoisonError};
 
+use crate::quotes::masked;
 use crate::template::Template;
 
 /// A format string with fewer letters, such as `{} of {}`, also matches texts of others. It counts only if nothing
@@ -62,10 +63,12 @@ impl Catalog {
         catalog
     }
 
+    /// The translation of a text without placeholders.
+    pub(crate) fn constant(&self, english: &str) -> Option<&str> {
+        self.constants.get(english).map(String::as_str)
+    }
+
     pub(crate) fn translate<'a>(&self, message: &'a str) -> Cow<'a, str> {
-        if let Some(heading) = self.constants.get(message).filter(|_| message == message.to_ascii_uppercase()) {
-            return Cow::Owned(heading.clone());
-        }
         // A single word may be a name.
         if !message.contains(' ') {
             return Cow::Borrowed(message);
@@ -89,7 +92,8 @@ impl Catalog {
         if let Some(known) = cache().get(line) {
             return known.clone();
         }
-        let Reading { text, .. } = Search { catalog: self, tried: HashMap::new(), steps: 0 }.best(line);
+        let Reading { text, .. } =
+            Search { catalog: self, line, masked: &masked(line), tried: HashMap::new(), steps: 0 }.best(line);
         let mut cache = cache();
         if cache.len() >= CACHED_LINES {
             cache.clear();
@@ -101,6 +105,9 @@ impl Catalog {
 
 struct Search<'a> {
     catalog: &'a Catalog,
+    line: &'a str,
+    /// The line without its quoted parts, at the same offsets. Messages and separators are searched here.
+    masked: &'a str,
     tried: HashMap<&'a str, Reading>,
     steps: usize,
 }
@@ -108,6 +115,9 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     /// The best reading of a text. Indentation and an arrow before it stay.
     fn best(&mut self, whole: &'a str) -> Reading {
+        if !aligned(whole, self.line, self.masked).trim().contains(' ') {
+            return Reading { text: whole.to_owned(), english: english_words(whole) };
+        }
         let inner = whole.trim_start();
         let inner = inner.strip_prefix("-> ").filter(|_| !self.catalog.constants.contains_key(inner)).unwrap_or(inner);
         let before = whole.strip_suffix(inner).unwrap_or_default();
@@ -121,12 +131,12 @@ impl<'a> Search<'a> {
 
     fn search(&mut self, text: &'a str) -> Reading {
         let mut best = Reading { text: text.to_owned(), english: english_words(text) };
+        if !text.contains(' ') {
+            return best;
+        }
         // Headings are in capitals, and may be names here.
         if let Some(constant) = self.catalog.constants.get(text).filter(|_| text != text.to_ascii_uppercase()) {
             return Reading { text: constant.clone(), english: 0 };
-        }
-        if !text.contains(' ') {
-            return best;
         }
         self.steps = self.steps.saturating_add(1);
         if self.steps > MAXIMUM_STEPS {
@@ -139,20 +149,30 @@ impl<'a> Search<'a> {
     }
 
     fn try_templates(&mut self, text: &'a str, best: &mut Reading) {
-        let catalog = self.catalog;
-        let matching =
-            catalog.templates.iter().flat_map(|template| template.matches(text).map(move |values| (template, values)));
+        let (catalog, line, masked) = (self.catalog, self.line, self.masked);
+        let matching = catalog.templates.iter().flat_map(|template| {
+            let searched = if template.has_quotes { line } else { masked };
+            let matches = template.matches(aligned(text, line, searched));
+            matches.map(move |values| {
+                (template, values.into_iter().map(|value| aligned(value, searched, line)).collect::<Vec<_>>())
+            })
+        });
         for (template, values) in matching.take(CANDIDATES) {
             if best.english == 0 || template.letters == 0 {
                 return;
             }
             let is_distinctive = template.letters >= DISTINCTIVE_LETTERS;
-            if !is_distinctive && values.iter().any(|value| catalog.is_several(value)) {
+            if !is_distinctive && values.iter().any(|value| catalog.is_several(aligned(value, line, masked))) {
                 continue;
             }
-            let is_one_name = matches!(values.as_slice(), [name] if !name.contains(' '));
-            let (texts, english): (Vec<_>, Vec<_>) =
-                values.into_iter().map(|value| self.best(value)).map(|read| (read.text, read.english)).unzip();
+            let is_one_name = matches!(values.as_slice(), [name] if !aligned(name, line, masked).contains(' '));
+            let readings = values.into_iter().enumerate().map(|(index, value)| {
+                match catalog.constant(value).filter(|_| template.has_word_at(index)) {
+                    Some(word) => Reading { text: word.to_owned(), english: 0 },
+                    None => self.best(value),
+                }
+            });
+            let (texts, english): (Vec<_>, Vec<_>) = readings.map(|read| (read.text, read.english)).unzip();
             let english = english.into_iter().sum();
             let counts = is_distinctive || english == 0 || is_one_name;
             if counts && english < best.english {
@@ -163,7 +183,7 @@ impl<'a> Search<'a> {
 
     fn try_splits(&mut self, text: &'a str, separators: &[(&str, &str)], best: &mut Reading) {
         for (separator, chinese) in separators {
-            for (at, _) in text.match_indices(separator).take(CANDIDATES) {
+            for (at, _) in aligned(text, self.line, self.masked).match_indices(separator).take(CANDIDATES) {
                 if best.english == 0 {
                     return;
                 }
@@ -183,6 +203,12 @@ impl<'a> Search<'a> {
             }
         }
     }
+}
+
+/// The slice of `other` at the offsets that `part` has in `whole`.
+fn aligned<'a>(part: &str, whole: &str, other: &'a str) -> &'a str {
+    let start = part.as_ptr().addr().wrapping_sub(whole.as_ptr().addr());
+    other.get(start..start.saturating_add(part.len())).unwrap_or_default()
 }
 
 fn english_words(text: &str) -> usize {
@@ -221,7 +247,6 @@ mod tests {
             ("topic t is missing at broker b; it is not started", "Broker b 上没有 Topic t；尚未启动"),
             ("source.topic: it is not started\n  -> 1 queue", "source.topic：尚未启动\n  -> 1 个队列"),
             ("write {\"offset\": 7} there", "请写 {\"offset\": 7}"),
-            ("STATE", "状态"),
             ("led by node-1 in term 2", "Leader 为 node-1，任期 2"),
             ("it is not started, so nothing runs", "尚未启动，因此没有运行"),
             ("2 queues of 3 queues", "3 个队列中的 2 个队列"),
@@ -234,6 +259,7 @@ mod tests {
     fn names_and_texts_of_others_stay() {
         for text in [
             "is",
+            "STATE",
             "target queue",
             "3 queue list",
             "end of file",

@@ -5,16 +5,22 @@
 //! stored long ago, is translated too, and logs and scripts keep the English text. What no format string matches, such
 //! as the answer of a broker, stays as it is.
 //!
-//! Reading order: `template` (one format string), `catalog` (a whole message), [`json`] (an answer of the API).
+//! Data of users stays too, if it is a single word or stands in quotes: see [`literal`]. Other data must be kept apart
+//! from messages.
+//!
+//! Reading order: `template` (one format string), `quotes`, `catalog` (a whole message), [`json`] (an answer of the
+//! API).
 
 mod catalog;
 pub mod json;
+mod quotes;
 mod template;
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use crate::catalog::Catalog;
+pub use crate::quotes::literal;
 
 macro_rules! files {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("../zh/", $name, ".json")))),*] };
@@ -55,6 +61,15 @@ impl Language {
             Self::Chinese => CHINESE.translate(message),
         }
     }
+
+    /// The heading of a column in this language.
+    #[must_use]
+    pub fn heading(self, english: &str) -> &str {
+        match self {
+            Self::English => english,
+            Self::Chinese => CHINESE.constant(english).unwrap_or(english),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -72,6 +87,27 @@ mod tests {
         for command in ["causeway instance list", "  -> causeway stream show orders", "causeway link groups dr"] {
             assert_eq!(Language::Chinese.translate(command), command);
         }
+    }
+
+    #[test]
+    fn data_in_a_message_stays_as_it_is() {
+        let names = ["is", "was", "CREATED", "running", "none"].map(str::to_owned);
+        let phrases = ["no limit", "a; no limit; b", "x, 3 queues, y", "a \" b: not started: c", "1 of 2"];
+        let quoted =
+            phrases.into_iter().flat_map(|phrase| [super::literal(phrase).into_owned(), format!("'{phrase}'")]);
+        for data in names.into_iter().chain(quoted) {
+            assert_eq!(Language::Chinese.translate(&data), data);
+            for message in [
+                format!("network {data} is removed"),
+                format!("type is {data} and does not match any of [{data}]"),
+                format!("event {data} is stored"),
+            ] {
+                let chinese = Language::Chinese.translate(&message);
+                assert!(chinese.contains(&data) && chinese != message, "{message}: {chinese}");
+            }
+        }
+        assert_eq!(Language::Chinese.translate("network was is removed"), "网络 was 已删除");
+        assert_eq!(Language::Chinese.heading("CREATED"), "创建时间");
     }
 
     #[test]

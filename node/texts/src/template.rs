@@ -1,7 +1,10 @@
 //! A format string with its translation.
 //!
 //! In English every placeholder is `{}`. The translation numbers them from `{1}` on. `{-1}` marks one that holds only
-//! English grammar, such as the `s` of a plural, and is left out.
+//! English grammar, such as the `s` of a plural, and is left out. `{+1}` marks one that holds a word of
+//! ours, such as `is`. In any other placeholder a single word is a name.
+
+use crate::quotes::quoted;
 
 /// Maximum length of a value that may be left out.
 const LONGEST_GRAMMAR: usize = 8;
@@ -15,6 +18,8 @@ pub(crate) struct Template {
     translation: Vec<Part>,
     /// Number of letters in the pieces. A match with more of them is less likely to be an accident.
     pub(crate) letters: usize,
+    /// The format string has quotes of its own.
+    pub(crate) has_quotes: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -22,6 +27,7 @@ enum Part {
     Text(String),
     Value(usize),
     Grammar(usize),
+    Word(usize),
 }
 
 impl Template {
@@ -30,17 +36,27 @@ impl Template {
         for part in parts(english) {
             match part {
                 Part::Text(text) => piece = text,
-                Part::Value(_) | Part::Grammar(_) => pieces.push(std::mem::take(&mut piece)),
+                Part::Value(_) | Part::Grammar(_) | Part::Word(_) => pieces.push(std::mem::take(&mut piece)),
             }
         }
         pieces.push(piece);
         let letters = pieces.iter().flat_map(|piece| piece.bytes()).filter(u8::is_ascii_alphabetic).count();
-        Self { pieces, translation: parts(translation), letters }
+        Self {
+            pieces,
+            translation: parts(translation),
+            letters,
+            has_quotes: english.contains('"') || !quoted(english).is_empty(),
+        }
     }
 
     /// The English text, if it has no placeholder.
     pub(crate) fn constant(&self) -> Option<&str> {
         self.pieces.first().filter(|_| self.pieces.len() == 1).map(String::as_str)
+    }
+
+    /// True if a single word in this placeholder is ours.
+    pub(crate) fn has_word_at(&self, index: usize) -> bool {
+        self.translation.contains(&Part::Word(index))
     }
 
     /// The values of the placeholders, for each way in which the text can have been made from this format string.
@@ -83,7 +99,9 @@ impl Template {
         for part in &self.translation {
             match part {
                 Part::Text(text) => append(&mut filled, text),
-                Part::Value(index) => append(&mut filled, values.get(*index).map_or("", String::as_str)),
+                Part::Value(index) | Part::Word(index) => {
+                    append(&mut filled, values.get(*index).map_or("", String::as_str))
+                }
                 Part::Grammar(_) => {}
             }
         }
@@ -135,6 +153,7 @@ fn placeholder(text: &str) -> Option<(Part, &str)> {
     let part = match inside.strip_prefix('-') {
         _ if inside.is_empty() => Part::Value(0),
         Some(number) => Part::Grammar(index(number)?),
+        None if inside.starts_with('+') => Part::Word(index(inside)?),
         None => Part::Value(index(inside)?),
     };
     Some((part, rest))

@@ -54,6 +54,7 @@ impl World {
                 let requests = webhook.wait(usize::try_from(with.as_u64().unwrap()).unwrap());
                 return requests.iter().map(|request| request.json()).collect();
             }
+            "last webhook body" => return json!(String::from_utf8_lossy(&webhook.wait(1).last().unwrap().body)),
             "at qingdao" => {
                 let is_closed = java::is_closed(&qingdao.access(), "payments");
                 return json!({ "messages": messages(qingdao, "payments", 50), "is_closed": is_closed });
@@ -99,7 +100,7 @@ fn pictures_in(folder: &Path) -> BTreeSet<String> {
 fn operators_do_their_work_in_the_console() {
     let (folder, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
     let (prometheus, issuer) = (format!("127.0.0.1:{}", ports.at(0)), format!("http://127.0.0.1:{}", ports.at(1)));
-    let settings = ClusterSettings::new(Version::V5_5_0);
+    let settings = ClusterSettings::with_timers(Version::V5_5_0);
     let qingdao = Cluster::start(settings.clone());
     let hohhot = Cluster::start(settings.property("maxMessageSize", "65536"));
     for topic in ["orders", "payments"] {

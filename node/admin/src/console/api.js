@@ -30,12 +30,13 @@ export function withQuery(address, query = {}) {
   return pairs.length ? `${address}?${new URLSearchParams(pairs)}` : address;
 }
 
-// Returns a successful response, whose body is not read yet.
+// Returns a successful response, whose body is not read yet. A `body` that is a text is JSON already.
 export async function open({ method = "GET", to, query, body, version, signal = AbortSignal.timeout(TIMEOUT) }) {
   const headers = { "Causeway-Language": language, "Causeway-Session": localStorage.getItem(KEY) ?? "" };
   if (version) headers["If-Match"] = version;
   if (body !== undefined) headers["Content-Type"] = "application/json";
-  const options = { method, headers, body: JSON.stringify(body), cache: "no-store", redirect: "error", signal };
+  const json = typeof body === "string" ? body : JSON.stringify(body);
+  const options = { method, headers, body: json, cache: "no-store", redirect: "error", signal };
   const response = await fetch(withQuery(to, query), options).catch(() => Promise.reject(unanswered()));
   if (response.ok) return response;
   const answer = await response

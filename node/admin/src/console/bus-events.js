@@ -105,9 +105,14 @@ function trace(event) {
   );
 }
 
+// The JSON of an event, with its data as typed. Parsing it would round large numbers.
+function written({ data, ...attributes }) {
+  if (!data || !indented(data)) return JSON.stringify({ ...attributes, data });
+  return `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
+}
+
 function sendEvent(to, find) {
   const id = `test-${Date.now().toString(36)}`;
-  const parsed = (text) => (indented(text) ? JSON.parse(text) : text);
   change({
     title: t("Send a test event"),
     confirm: t("Send"),
@@ -118,7 +123,7 @@ function sendEvent(to, find) {
       { path: "type", label: t("Type"), required: true },
       { path: "data", label: t("Data as JSON"), kind: "area" },
     ],
-    request: ({ data, ...event }) => ({ method: "POST", to, body: { ...event, data: data && parsed(data) } }),
+    request: (event) => ({ method: "POST", to, body: written(event) }),
     plan: () => el("p", {}, t("The event is stored on the bus. Every rule that matches delivers it like any other.")),
     // The broker's index needs a moment.
     done: (_, event) => void setTimeout(() => find(event.id), 1000),

@@ -30,11 +30,9 @@ pub(crate) async fn handle(
 ) -> HttpResponse {
     let id = random_id();
     match answer(&site, &request, action.trim_start_matches("v2/"), payload).await {
-        Ok(mut members) => {
+        Ok(members) => {
             let account = site.context.cluster.view().cluster.map(|cluster| cluster.to_string());
-            members
-                .extend([("RequestId".to_owned(), json!(id)), ("ResourceOwnerAccountId".to_owned(), json!(account))]);
-            HttpResponse::Ok().json(members)
+            super::joined(&json!({ "RequestId": id, "ResourceOwnerAccountId": account }), &members)
         }
         Err(Fault { status, code, message }) => {
             // These SDKs see a failure by its status alone.
@@ -44,12 +42,8 @@ pub(crate) async fn handle(
     }
 }
 
-async fn answer(
-    site: &AppState,
-    request: &HttpRequest,
-    action: &str,
-    payload: Payload,
-) -> Result<Map<String, Value>, Fault> {
+/// Returns the JSON of an object.
+async fn answer(site: &AppState, request: &HttpRequest, action: &str, payload: Payload) -> Result<String, Fault> {
     let (body, permit) = read_body(site, request, payload).await?;
     let name = match action {
         "createTargets" => "PutTargets".to_owned(),
@@ -66,7 +60,8 @@ async fn answer(
     } else {
         action.run(&name).await?.unwrap_or_default()
     };
-    Ok(match (name.as_str(), data) {
+    let members = match (name.as_str(), data) {
+        ("QueryEvent", Value::String(event)) => return Ok(event),
         (_, Value::Object(members)) => members,
         ("QueryEventTraces", steps) => Map::from_iter([("EventTraceList".to_owned(), steps)]),
         ("QueryTracedEventByEventId", pages) => {
@@ -74,5 +69,6 @@ async fn answer(
             Map::from_iter([("TracedEvents".to_owned(), member("Events")), ("Total".to_owned(), member("Total"))])
         }
         _ => Map::new(),
-    })
+    };
+    Ok(Value::Object(members).to_string())
 }

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use causeway_api::expected::reworded;
+use causeway_api::json_text::{Members, text_of};
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use crate::eventbridge::encoding::decoded;
@@ -13,6 +16,41 @@ use crate::eventbridge::fault::Fault;
 
 /// Maximum depth of a spread object. All objects of EventBridge are less deep.
 const MAXIMUM_STEPS: usize = 8;
+
+/// Members that hold JSON of the user, as a text or as a value.
+const OF_USERS: [&str; 3] = ["Value", "Template", "UserData"];
+
+/// Parses JSON. A member of the user becomes a text if its numbers would change otherwise.
+fn parse(text: &str) -> Result<Value, serde_json::Error> {
+    let mut value = serde_json::from_str(text)?;
+    keep_numbers(&mut value, text)?;
+    Ok(value)
+}
+
+/// `text` is the JSON that `value` was parsed from.
+fn keep_numbers(value: &mut Value, text: &str) -> Result<(), serde_json::Error> {
+    match value {
+        Value::Array(items) => {
+            let written: Vec<&RawValue> = serde_json::from_str(text)?;
+            items.iter_mut().zip(written).try_for_each(|(item, written)| keep_numbers(item, written.get()))?;
+        }
+        Value::Object(members) => {
+            for (name, written) in serde_json::from_str::<Members<'_>>(text)? {
+                let Some(member) = members.get_mut(&name).filter(|member| !member.is_string()) else { continue };
+                if OF_USERS.iter().any(|known| known.eq_ignore_ascii_case(&name)) {
+                    let (exact, parsed) = (text_of(written)?, member.to_string());
+                    if exact != parsed {
+                        *member = Value::String(exact);
+                    }
+                } else {
+                    keep_numbers(member, written.get())?;
+                }
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
 
 /// Parameters of a request. An empty value counts as missing, because some clients omit empty parameters.
 #[derive(Debug)]
@@ -29,17 +67,11 @@ impl Parameters {
 
     /// Parses the JSON object of an older SDK.
     pub(super) fn of_json(body: &[u8]) -> Result<Self, Fault> {
-        let members: Map<String, Value> = match body {
-            [] => Map::new(),
-            json => serde_json::from_slice(json)
-                .map_err(|error| Fault::invalid("The body", format_args!("it is no JSON object: {error}")))?,
-        };
-        let texts = members.into_iter().filter_map(|(name, value)| match value {
-            Value::Null => None,
-            Value::String(text) => Some((name, text)).filter(|(_, text)| !text.is_empty()),
-            other => Some((name, other.to_string())),
-        });
-        Ok(Self(texts.collect()))
+        let invalid = |error| Fault::invalid("The body", format_args!("it is no JSON object: {}", reworded(&error)));
+        let members: Members<'_> =
+            if body.is_empty() { Members::new() } else { serde_json::from_slice(body).map_err(invalid)? };
+        let given = members.into_iter().filter(|(_, value)| !["null", "\"\""].contains(&value.get()));
+        given.map(|(name, value)| Ok((name, text_of(value).map_err(invalid)?))).collect::<Result<_, _>>().map(Self)
     }
 
     pub(super) fn text(&self, name: &str) -> Option<&str> {
@@ -59,15 +91,14 @@ impl Parameters {
     /// Decodes an object.
     pub(super) fn object<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Fault> {
         let value = match self.text(name) {
-            Some(text) => serde_json::from_str(text)
-                .map_err(|error| Fault::invalid(name, format_args!("it is no JSON: {error}")))?,
+            Some(text) => parse(text).map_err(|error| Fault::invalid(name, format_args!("it is no JSON: {error}")))?,
             None => match self.spread(name) {
                 Some(value) => value,
                 None => return Ok(None),
             },
         };
         let read = serde_path_to_error::deserialize(value).map_err(|error| {
-            let (path, why) = (error.path().to_string(), error.inner().to_string());
+            let (path, why) = (error.path().to_string(), reworded(error.inner()));
             Fault::invalid(&if path == "." { name.to_owned() } else { format!("{name}.{path}") }, why)
         })?;
         Ok(Some(read))
@@ -132,12 +163,21 @@ mod tests {
     }
 
     #[test]
+    fn numbers_of_users_stay_as_written() {
+        let body = br#"{"P":{"a":[1.10]},"T":[{"Value":1.10,"N":1,"UserData":{"n":18446744073709551617}}]}"#;
+        let parameters = Parameters::of_json(body).unwrap();
+        assert_eq!(parameters.text("P"), Some(r#"{"a":[1.10]}"#));
+        let expected = json!([{ "Value": "1.10", "N": 1, "UserData": r#"{"n":18446744073709551617}"# }]);
+        assert_eq!(parameters.object::<Value>("T").unwrap(), Some(expected));
+    }
+
+    #[test]
     fn a_fault_names_its_parameter() {
         let parameters = Parameters::read("A=%7B&N=x&S=%7B%22b%22%3A%22x%22%7D", b"");
         assert!(parameters.object::<Value>("A").unwrap_err().message.starts_with("A: it is no JSON"));
         assert_eq!(parameters.number("N").unwrap_err().message, "N: it is no whole number");
         assert_eq!(parameters.required("X").unwrap_err().code, "MissingX");
         let typed = parameters.object::<BTreeMap<String, u64>>("S").unwrap_err();
-        assert!(typed.message.starts_with("S.b: invalid type"), "{typed:?}");
+        assert!(typed.message.starts_with("S.b: invalid type: string \"x\", expected a whole number"), "{typed:?}");
     }
 }

@@ -110,8 +110,8 @@ impl Action<'_> {
         let ends = Ends::between(self.site, self.who, &from, &to)?;
         let request =
             json!({ "name": name, "source": ends.source, "target": ends.target, "topics": { "include": topics } });
-        let new: CreateLink =
-            serde_json::from_value(request).map_err(|error| Fault::invalid("Source.Topics", error))?;
+        let new: CreateLink = serde_json::from_value(request)
+            .map_err(|error| Fault::invalid("Source.Topics", causeway_api::expected::reworded(&error)))?;
         let mut request = match before {
             Some(before) => CreateLink {
                 source: new.source,

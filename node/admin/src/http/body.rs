@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use actix_web::http::header::CONTENT_LENGTH;
 use actix_web::web::{Bytes, Payload};
+use causeway_api::expected::reworded;
 use causeway_core::error_code::ErrorCode;
 use serde::de::DeserializeOwned;
 
@@ -50,7 +51,7 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
         let path = error.path().to_string();
         let field = (path != "." && !path.is_empty()).then_some(path);
-        invalid(field, &error.inner().to_string())
+        invalid(field, &reworded(error.inner()))
     })?;
     reader.end().map_err(|_| invalid(None, "something follows the JSON value"))?;
     Ok(value)
@@ -68,7 +69,9 @@ fn invalid(field: Option<String>, message: &str) -> Error {
 pub fn read_query<T: DeserializeOwned>(request: &HttpRequest) -> Result<T, Error> {
     actix_web::web::Query::<T>::from_query(request.query_string()).map(actix_web::web::Query::into_inner).map_err(
         |error| match error {
-            actix_web::error::QueryPayloadError::Deserialize(inner) => invalid(None, &format!("in the query: {inner}")),
+            actix_web::error::QueryPayloadError::Deserialize(inner) => {
+                invalid(None, &format!("in the query: {}", reworded(&inner)))
+            }
             _ => invalid(None, "the query is malformed"),
         },
     )
@@ -99,6 +102,19 @@ mod tests {
         let (field, message) = fault_of(r#"{"name":"a","source":{"instance":"q","topik":"t"}}"#);
         assert_eq!(field.as_deref(), Some("source.topik"));
         assert!(message.contains("topik"), "{message}");
+    }
+
+    #[test]
+    fn faults_name_no_type_of_rust() {
+        for (body, expected) in [
+            (r#"{"run":{"maximum_tasks":"many"}}"#, "expected a whole number from 0 to 4294967295 at line 1"),
+            (r#"{"run":{"maximum_tasks":-1}}"#, "expected a whole number from 0 to 4294967295 at line 1"),
+            (r#"{"source":7}"#, "expected an object at line 1"),
+            ("[]", "expected an object at line 1"),
+        ] {
+            let (_, message) = fault_of(body);
+            assert!(message.contains(expected), "{message}");
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use causeway_bus::cloud_event::{MAXIMUM_REQUEST_BYTES, quoted};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::file_text::decode;
 use causeway_core::format::{counted, seconds, time};
+use causeway_texts::literal;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -19,6 +20,7 @@ use crate::cli::args::Format;
 use crate::cli::args::bus::{EventArguments, PutArguments};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::{WORK_TIMEOUT, segment};
+use crate::cli::language::own;
 use crate::cli::stream_text::{done, query};
 use crate::cli::table::{Column, Table, Tone};
 
@@ -51,7 +53,8 @@ pub(super) fn put(session: &mut Session, arguments: PutArguments) -> Result<Exit
         Some(_) => format!("bus {name} has stored {}", counted(u64::try_from(stored).unwrap_or(0), "event")),
         None => {
             answer.as_object_mut().into_iter().for_each(|answer| drop(answer.insert("id".to_owned(), json!(id))));
-            format!("event {id} is stored\n  follow it with: causeway bus trace {name} {}", super::text::word(&id))
+            let (shown, typed) = (literal(&id), super::text::word(&id));
+            format!("event {shown} is stored\n  follow it with: causeway bus trace {name} {typed}")
         }
     };
     done(session, &answer, said)
@@ -113,12 +116,7 @@ pub(super) fn list(session: &mut Session, arguments: &EventArguments) -> Result<
         Column::left("TYPE").spare(2),
     ]);
     for event in &events {
-        table.row(vec![
-            time(event.stored_at).into(),
-            plain(&event.id).into(),
-            plain(&event.source).into(),
-            plain(&event.kind).into(),
-        ]);
+        table.row(vec![time(event.stored_at).into(), (&event.id).into(), (&event.source).into(), (&event.kind).into()]);
     }
     if events.is_empty() {
         session.screen.line("no event in this time; look further back with --from 2h");
@@ -131,11 +129,6 @@ pub(super) fn list(session: &mut Session, arguments: &EventArguments) -> Result<
     Ok(Exit::Done)
 }
 
-/// A foreign text without the characters that would command a terminal.
-fn plain(text: &str) -> String {
-    text.replace(char::is_control, " ")
-}
-
 pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, Failure> {
     let answer: Value =
         session.api.get_within(&format!("{}/events?id={}", Noun::Bus.path(bus), segment(id)), WORK_TIMEOUT)?;
@@ -143,7 +136,7 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
     if events.is_empty() {
         let failure = Failure::new(
             ErrorCode::NoSuchObject,
-            format!("bus {bus} has no event {id}: it was never stored, or has expired"),
+            format!("bus {bus} has no event {}: it was never stored, or has expired", literal(id)),
         );
         return Err(failure.advise(format!("see the latest ones with: causeway bus events {bus}")));
     }
@@ -152,7 +145,8 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
     }
     for event in events {
         let EventView { id, source, kind, stored_at, queue, offset, .. } = &event;
-        session.screen.line(plain(&format!("event {id}, {kind} from {source}")));
+        let [id, kind, source] = [id, kind, source].map(|data| literal(data));
+        session.screen.line(format!("event {id}, {kind} from {source}"));
         session.screen.line(format!("  stored {}, in {queue} at offset {offset}", time(*stored_at)));
         let columns =
             vec![Column::left("RULE"), Column::left("TARGET"), Column::left("STATE"), Column::left("WHY").wrapped()];
@@ -161,7 +155,7 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
             if rule.targets.is_empty() {
                 let (state, why) =
                     rule.why.as_deref().map_or(("matches", "the rule has no target"), |why| ("no match", why));
-                table.row(vec![(&rule.rule).into(), "".into(), state.into(), plain(why).into()]);
+                table.row(vec![(&rule.rule).into(), "".into(), own(state).into(), own(why).into()]);
             }
             for target in &rule.targets {
                 let why = target.why.clone().or_else(|| target.attempts.last().map(|last| last.answer.clone()));
@@ -176,12 +170,12 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
                     (&rule.rule).into(),
                     (&target.target).into(),
                     state,
-                    plain(&why.unwrap_or_default()).into(),
+                    own(why.unwrap_or_default()).into(),
                 ]);
                 for attempt in &target.attempts {
                     let (replay, took) = (if attempt.replay { " (replay)" } else { "" }, seconds(attempt.took_seconds));
                     table.note(
-                        plain(&format!("{}{replay}  {}  {took}  {}", time(attempt.at), attempt.place, attempt.answer)),
+                        format!("{}{replay}  {}  {took}  {}", time(attempt.at), attempt.place, attempt.answer),
                         Tone::Quiet,
                     );
                 }
@@ -193,7 +187,7 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
             session.screen.table(&table);
         }
         if session.format == Format::Wide {
-            session.screen.verbatim(plain(event.event.as_deref().unwrap_or_default()));
+            session.screen.verbatim(event.event.as_deref().unwrap_or_default());
         }
     }
     Ok(Exit::Done)

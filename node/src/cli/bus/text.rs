@@ -4,13 +4,15 @@ use causeway_api::bus::{ObjectView, PutBus, ReaderStatus};
 use causeway_core::format::{ago, counted, grouped, or_unknown, time};
 use causeway_core::run_state::RunState;
 use causeway_replication::clock;
+use causeway_texts::literal;
 use serde_json::Value;
 
 use super::Noun;
-use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::Failure;
+use crate::cli::language::own;
 use crate::cli::table::{Cell, Column, Table, Tone};
+use crate::cli::{Session, yaml};
 
 /// The state of all targets and reading sources.
 ///
@@ -75,7 +77,7 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
         }
         if let Some(stop) = &reader.stop {
             let name = word(&name);
-            let event = stop.event.as_ref().map(|id| format!("at event {id}; ")).unwrap_or_default();
+            let event = stop.event.as_ref().map(|id| format!("at event {}; ", literal(id))).unwrap_or_default();
             table.note(
                 format!("{event}go on with: causeway {noun} retry {name}, or causeway {noun} skip {name}"),
                 Tone::Bad,
@@ -114,7 +116,7 @@ pub(super) fn list(session: &mut Session, noun: Noun, views: &[ObjectView<Value>
         let worst = order.into_iter().find(|state| view.status.iter().any(|status| status.state == *state));
         let state = has_state.then(|| worst.map_or_else(|| Cell::toned("ready", Tone::Quiet), state));
         table.row(
-            [(&view.name).into()].into_iter().chain(state).chain([summary(noun, &view.settings).into()]).collect(),
+            [(&view.name).into()].into_iter().chain(state).chain([own(summary(noun, &view.settings)).into()]).collect(),
         );
     }
     session.screen.table(&table);
@@ -149,7 +151,7 @@ fn summary(noun: Noun, settings: &Value) -> String {
         Noun::Secret => match (text("/value/env"), text("/value/file")) {
             ("", "") => "sealed".to_owned(),
             (name, "") => format!("env:{name}"),
-            (_, path) => format!("file:{path}"),
+            (_, path) => format!("file:{}", literal(path)),
         },
     }
 }
@@ -162,8 +164,8 @@ pub(super) fn show(session: &mut Session, noun: Noun, view: &ObjectView<Value>) 
         time(view.created_at),
         summary(noun, &view.settings)
     ));
-    for line in serde_saphyr::to_string(&view.settings).unwrap_or_default().lines() {
-        session.screen.line(format!("  {line}"));
+    for line in yaml::to_string(&view.settings).unwrap_or_default().lines() {
+        session.screen.verbatim(format!("  {line}"));
     }
     if let Some(path) = &view.webhook_path {
         session.screen.line(format!("  address: {}{path}", session.api.address()));

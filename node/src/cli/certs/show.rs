@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::cli::args::Format;
 use crate::cli::certs::{Faults, advice_without_authority, advised, typed};
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::language::own;
 use crate::cli::screen::Screen;
 use crate::cli::table::{Cell, Column, Table, Tone};
 
@@ -98,11 +99,7 @@ fn row(entry: &Entry, wide: bool, now: Timestamp) -> Vec<Cell> {
     vec![
         entry.file.as_str().into(),
         owner(certificate).into(),
-        if entry.trusted {
-            certificate.issuer.as_str().into()
-        } else {
-            Cell::toned(certificate.issuer.as_str(), Tone::Bad)
-        },
+        if entry.trusted { certificate.issuer.as_str().into() } else { Cell::data(&certificate.issuer, Tone::Bad) },
         at(certificate.not_before).into(),
         at(certificate.not_after).into(),
         Cell::toned(left_text(certificate, now), tone),
@@ -115,7 +112,7 @@ fn owner(certificate: &Certificate) -> String {
     match certificate.nodes.as_slice() {
         _ if certificate.is_authority => "authority".to_owned(),
         [] => certificate.subject.clone(),
-        nodes => nodes.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", "),
+        nodes => nodes.iter().map(|node| own(format!("node {node}"))).collect::<Vec<_>>().join(", "),
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
+use causeway_api::expected::reworded;
 use causeway_api::site::{LinkResult, SiteOperationView, SitePlan, SitePreview, SiteView};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::file_text::decode;
@@ -71,8 +72,9 @@ pub(super) fn apply(session: &mut Session, file: &Path, followed: &Followed) -> 
     let (mut bytes, limit) = (Vec::new(), u64::try_from(MAXIMUM_BODY_BYTES).unwrap_or(u64::MAX));
     let read = File::open(file).and_then(|opened| opened.take(limit).read_to_end(&mut bytes));
     read.map_err(|error| unusable(format!("{} cannot be read: {error}", file.display())))?;
-    let plan: SitePlan = serde_json::from_str(&decode(&bytes).text)
-        .map_err(|error| unusable(format!("{} is no plan that --save-plan wrote: {error}", file.display())))?;
+    let plan: SitePlan = serde_json::from_str(&decode(&bytes).text).map_err(|error| {
+        unusable(format!("{} is no plan that --save-plan wrote: {}", file.display(), reworded(&error)))
+    })?;
     let request = format!("{}:apply{}", path(plan.site.as_str()), query(followed.change.dry_run));
     let answer = session.api.post(&request, Some(&plan)).map_err(|failure| {
         let is_outdated = failure.has(ErrorCode::VersionConflict);

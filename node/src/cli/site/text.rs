@@ -7,6 +7,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Side};
 
+use crate::cli::language::own;
 use crate::cli::link_operation::line;
 use crate::cli::readiness::shown;
 use crate::cli::screen::Screen;
@@ -81,8 +82,11 @@ pub(super) fn sites(screen: &mut Screen, sites: &[SiteView]) {
     for SiteView { name, stages, links, operation, .. } in sites {
         let at_home = links.iter().filter(|link| link.primary == link.home).count();
         let counts = [stages.len(), links.len(), at_home].map(|count| count.to_string());
-        let cells =
-            [name.to_string()].into_iter().chain(counts).chain([operation.as_ref().map(outcome).unwrap_or_default()]);
+        let cells = [name.to_string()].into_iter().chain(counts).chain([operation
+            .as_ref()
+            .map(outcome)
+            .map(own)
+            .unwrap_or_default()]);
         table.row(cells.map(Cell::from).collect());
     }
     screen.table(&table);
@@ -143,9 +147,9 @@ fn summary(screen: &mut Screen, operation: &SiteOperationView) {
             link.as_str().into(),
             to.as_str().into(),
             toned(state(result.state)),
-            began.zip(*opened).map(|(began, opened)| between(began, opened)).unwrap_or_default().into(),
-            if has_begun { loss(*kind, *lost_seconds) } else { String::new() }.into(),
-            why.clone().unwrap_or_default().into(),
+            own(began.zip(*opened).map(|(began, opened)| between(began, opened)).unwrap_or_default()).into(),
+            if has_begun { own(loss(*kind, *lost_seconds)) } else { String::new() }.into(),
+            own(why.clone().unwrap_or_default()).into(),
         ]);
     }
     screen.table(&table);
@@ -172,8 +176,8 @@ pub(super) fn preview(screen: &mut Screen, SitePreview { plan, links, warnings, 
             planned.primary.as_str().into(),
             planned.to.as_str().into(),
             toned(if moves { ("would move", Tone::Good) } else { state(found.state) }),
-            if moves { loss(plan.kind, found.lost_seconds) } else { String::new() }.into(),
-            found.why.clone().unwrap_or_default().into(),
+            if moves { own(loss(plan.kind, found.lost_seconds)) } else { String::new() }.into(),
+            own(found.why.clone().unwrap_or_default()).into(),
         ]);
     }
     screen.table(&table);
@@ -202,14 +206,17 @@ pub(super) fn readiness(screen: &mut Screen, readiness: &SiteReadiness) {
     ]);
     for link in links {
         let worst = link.checks.iter().find(|check| check.verdict == link.verdict && check.verdict != Verdict::Ready);
+        // Other warnings must not hide this one, which the figures do not show.
+        let buses = link.checks.iter().find(|check| check.subject == "buses" && Some(*check) != worst);
+        let why: Vec<&str> = worst.into_iter().chain(buses).map(|check| check.message.as_str()).collect();
         table.row(vec![
             link.link.as_str().into(),
             link.standby.as_str().into(),
             toned(shown(link.verdict)),
-            seconds_or_unknown(link.rpo_seconds).into(),
-            seconds_or_unknown(link.rto_seconds).into(),
+            own(seconds_or_unknown(link.rpo_seconds)).into(),
+            own(seconds_or_unknown(link.rto_seconds)).into(),
             or_unknown(link.lag_messages).into(),
-            worst.map(|check| check.message.clone()).unwrap_or_default().into(),
+            own(why.join("; ")).into(),
         ]);
     }
     screen.table(&table);

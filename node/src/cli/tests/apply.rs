@@ -7,6 +7,7 @@ use causeway_admin::settings::HttpSection;
 use causeway_admin::tests::{Fixture, TOKEN};
 use causeway_admin::{AdminServer, bind, start};
 use causeway_runtime::tasks::Tasks;
+use causeway_texts::Language;
 
 use crate::cli::tests::*;
 
@@ -27,32 +28,34 @@ users:
   - {name: ann, role: viewer, topics: ['pay*']}
 ";
 
-struct Workspace {
-    server: AdminServer,
-    folder: tempfile::TempDir,
+pub(super) struct Workspace {
+    pub(super) server: AdminServer,
+    pub(super) folder: tempfile::TempDir,
+    pub(super) language: Language,
 }
 
 impl Workspace {
-    fn new(fixture: &Fixture) -> Self {
+    pub(super) fn new(fixture: &Fixture) -> Self {
         let listen: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let bound = bind(&HttpSection { listen, tls: None }).unwrap();
         let server = start(fixture.context(), bound, &Tasks::default()).unwrap();
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("token"), TOKEN).unwrap();
-        Self { server, folder }
+        Self { server, folder, language: Language::English }
     }
 
-    fn write(&self, name: &str, text: &str) -> PathBuf {
+    pub(super) fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.folder.path().join(name);
         std::fs::write(&path, text).unwrap();
         path
     }
 
     /// Runs a command with a file as its last argument, and returns its output.
-    async fn run(&self, command: &'static str, file: &Path) -> (Exit, String) {
+    pub(super) async fn run(&self, command: &'static str, file: &Path) -> (Exit, String) {
         let (address, token) = (self.server.address.to_string(), self.folder.path().join("token"));
-        let file = file.to_owned();
+        let (file, chosen) = (file.to_owned(), self.language);
         let run = move || {
+            language::choose(chosen);
             let (screen, out, err) = captured(200);
             let words = ["causeway", "--address", &address, "--token-file"].map(OsString::from).into_iter();
             let words = words.chain([token.into_os_string()]).chain(command.split(' ').map(OsString::from));

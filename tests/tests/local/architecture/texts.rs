@@ -138,9 +138,8 @@ fn compare(texts: &BTreeSet<String>, catalog: &Catalog) {
     let missing = texts.iter().filter(|text| !catalog.contains_key(*text)).map(|text| format!("missing: {text:?}"));
     let unused = catalog.keys().filter(|text| !texts.contains(*text)).map(|text| format!("unused: {text:?}"));
     let wrong = catalog.iter().filter(|(english, chinese)| {
-        let count = |chinese: &str, number| {
-            [format!("{{{number}}}"), format!("{{-{number}}}")].map(|it| chinese.matches(&it).count())
-        };
+        let count =
+            |chinese: &str, number| ["", "-", "+"].map(|mark| chinese.matches(&format!("{{{mark}{number}}}")).count());
         let placeholders = english.replace("{{", "").matches("{}").count();
         let wanted = |number| usize::from(number <= placeholders);
         chinese.as_ref().is_some_and(|chinese| {

@@ -54,6 +54,7 @@ pub(crate) fn python(shop: &mut Shop) {
         "put": 0,
         "traces": [["PutEvent", null, ""], ["FilterEvent", "both", ""], push, push],
         "event": { "body": { "order": 1000 } },
+        "serial": "18446744073709551617",
         "by id": "test",
         "listed": [5, 5],
         "source": ["sdk.orders", "GID_a"],

@@ -120,8 +120,9 @@ impl Action<'_> {
         self.events(EventQuery { id, ..EventQuery::default() }).await.map(|(bus, found)| (bus, found.items))
     }
 
+    /// Returns the JSON of the event in a text, so that its numbers stay as they are.
     pub(super) async fn query_event(&self) -> Answer {
-        let latest = self.with_id().await?.1.pop().and_then(|found| serde_json::from_str(&found.event?).ok());
+        let latest = self.with_id().await?.1.pop().and_then(|found| found.event).map(Value::String);
         Ok(Some(latest.ok_or_else(|| Fault::answered("EventNotExist", "The event not existed!".to_owned()))?))
     }
 

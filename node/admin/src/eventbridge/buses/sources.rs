@@ -5,6 +5,7 @@ use std::sync::Arc;
 use causeway_api::bus_source::{
     KafkaSourceSettings, PutSource, RocketmqSourceSettings, ScheduleSettings, WebhookSettings, greenwich,
 };
+use causeway_api::expected::reworded;
 use causeway_bus::Account;
 use causeway_bus::settings::shown_source;
 use causeway_core::bus::{Object, ObjectId, Setting, SourceSpec, Stored};
@@ -170,8 +171,8 @@ impl Action<'_> {
             ROCKETMQ => {
                 let mut members = given.only(&ROCKETMQ_MEMBERS);
                 let filled: Map<_, _> = members.clone().into_iter().filter(|(_, value)| *value != json!("")).collect();
-                let mut source: SourceRocketmq =
-                    serde_json::from_value(filled.into()).map_err(|error| invalid(format_args!("{kind}: {error}")))?;
+                let mut source: SourceRocketmq = serde_json::from_value(filled.into())
+                    .map_err(|error| invalid(format_args!("{kind}: {}", reworded(&error))))?;
                 source.timestamp =
                     source.timestamp.map(|at| if at < LEAST_MILLISECONDS { at.saturating_mul(1_000) } else { at });
                 if given.text("FilterSql").is_some() {
