@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use causeway_cluster::{Handle, Settings, start};
 use causeway_core::command::Command;
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::{InstanceIdentity, NodeId, StreamId};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::outcome::{Outcome, Refusal};
+use causeway_core::rules::Rules;
 use causeway_core::state::State;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, StartPosition};
 
 const ROUNDS: u64 = 20;
@@ -80,15 +80,11 @@ async fn propose_in_order(handle: Handle, caller: usize) {
         number += 1;
         let topic = stream(caller, number).to_string();
         let end = |instance: &str| Endpoint { instance: name(instance), topic: topic.clone() };
-        let spec = StreamSpecV1 {
-            name: stream(caller, number),
-            source: end("one"),
-            target: end("two"),
-            start: StartPosition::Earliest,
-            tag_expression: "*".repeat(usize::try_from(number * 997 % 9000).unwrap()),
-            run: RunOptions::default(),
+        let spec = StreamSpec {
+            rules: Rules::of_tags(&"*".repeat(usize::try_from(number * 997 % 9000).unwrap())).into(),
+            ..StreamSpec::new(stream(caller, number), end("one"), end("two"), StartPosition::Earliest)
         };
-        let outcome = handle.propose(Command::CreateStream { spec }).await.unwrap();
+        let outcome = handle.propose(Command::create_stream(spec)).await.unwrap();
         assert!(matches!(outcome, Outcome::StreamCreated(_)), "{outcome:?}");
         println!("{caller} {number}");
     }

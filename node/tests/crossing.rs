@@ -12,7 +12,6 @@ use bytes::Bytes;
 use causeway::app::{Error, Node};
 use causeway::config::NodeConfig;
 use causeway_core::command::Command;
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Resolution;
 use causeway_core::ids::InstanceIdentity;
@@ -20,7 +19,7 @@ use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::run_state::{Condition, RunState};
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, StartPosition};
 use causeway_rocketmq::stub::{Fault, Stub, StubOptions};
 use causeway_rocketmq::wire::code::request::{SEND_BATCH_MESSAGE, SEND_MESSAGE_V2};
@@ -55,15 +54,8 @@ async fn register(node: &Node, instance: &str, identity: u64, stub: &Stub) {
 
 async fn create_stream(node: &Node) {
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "orders".into() };
-    let spec = StreamSpecV1 {
-        name: name("orders"),
-        source: end("qingdao"),
-        target: end("hohhot"),
-        start: StartPosition::Earliest,
-        tag_expression: "*".into(),
-        run: RunOptions::default(),
-    };
-    let created = node.cluster().propose(Command::CreateStream { spec }).await.unwrap();
+    let spec = StreamSpec::new(name("orders"), end("qingdao"), end("hohhot"), StartPosition::Earliest);
+    let created = node.cluster().propose(Command::create_stream(spec)).await.unwrap();
     assert!(matches!(created, Outcome::StreamCreated(_)), "{created:?}");
 }
 

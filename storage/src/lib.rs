@@ -29,3 +29,19 @@ mod table;
 
 pub use db::{Db, Settings};
 pub use error::Error;
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::golden::check;
+
+    use super::*;
+
+    #[test]
+    fn stored_values_have_the_released_bytes() {
+        check::<routing::Route>("route");
+        check::<snapshot_file::SnapshotHeader>("snapshot");
+        check::<identity::Identity>("identity");
+        check::<raft_meta::HardState>("vote");
+        check::<settled::Settled>("settled");
+    }
+}

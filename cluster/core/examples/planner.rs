@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use causeway_core::checkpoint::{Checkpoint, LastCopy};
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition, Progress};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::{ClusterId, Incarnation, InstanceIdentity, NodeId, RuleVersion, StreamId, Timestamp};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
@@ -16,7 +15,7 @@ use causeway_core::node::{JoinToken, Liveness, MemberRole, NodeSpec, ProcessId};
 use causeway_core::outcome::Outcome;
 use causeway_core::plan::{Conditions, Limits, plan};
 use causeway_core::state::State;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 
 /// Number of nodes, all in the target's region.
@@ -112,15 +111,9 @@ impl Cluster {
 
     fn stream(&mut self, topic: u32) -> StreamId {
         let end = |instance: &str| Endpoint { instance: name(instance), topic: format!("topic-{topic}") };
-        let spec = StreamSpecV1 {
-            name: name(&format!("stream-{topic}")),
-            source: end("source"),
-            target: end("target"),
-            start: StartPosition::Earliest,
-            tag_expression: "*".into(),
-            run: RunOptions::default(),
-        };
-        let Outcome::StreamCreated(stream) = self.apply(Command::CreateStream { spec }) else { panic!("not created") };
+        let spec =
+            StreamSpec::new(name(&format!("stream-{topic}")), end("source"), end("target"), StartPosition::Earliest);
+        let Outcome::StreamCreated(stream) = self.apply(Command::create_stream(spec)) else { panic!("not created") };
         let queue = |queue| QueueId { broker: "broker-a".into(), queue };
         let partitions = (0..QUEUES).map(|number| NewPartition { source: queue(number), target: queue(number) });
         self.apply(Command::AddPartitions { stream, partitions: partitions.collect() });

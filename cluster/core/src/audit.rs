@@ -109,10 +109,10 @@ impl Record {
 /// The latest records.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Trail {
-    records: VecDeque<Arc<Record>>,
-    bytes: usize,
+    pub(crate) records: VecDeque<Arc<Record>>,
+    pub(crate) bytes: usize,
     /// Hash of the last record that was dropped.
-    before: Hash,
+    pub(crate) before: Hash,
 }
 
 impl Trail {

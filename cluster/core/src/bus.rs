@@ -14,10 +14,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::command::{BusCommand, BusRefusal, Decision, Report};
-pub use self::reader::{Counts, Offsets, Position, Problem, Progress, Reader, ReaderId, Replay, Skip, Stop};
+pub use self::reader::{
+    Counts, Offsets, Position, Problem, Progress, Reader, ReaderExtensions, ReaderId, Replay, Skip, Stop,
+};
 pub use self::spec::{
-    BusSpec, ConnectionSpec, DeadLetters, DestinationSpec, KafkaSource, Origin, Parameter, RocketmqSource, RuleSpec,
-    ScheduleSource, SecretSpec, Setting, SourceSpec, TargetSpec, WebhookSource, same_key,
+    BusSpec, BusSpecExtensions, ConnectionSpec, ConnectionSpecExtensions, DeadLetters, DestinationSpec,
+    DestinationSpecExtensions, KafkaSource, Origin, Parameter, RocketmqSource, RuleSpec, RuleSpecExtensions,
+    ScheduleSource, SecretSpec, SecretSpecExtensions, Setting, SourceSpec, SourceSpecExtensions, TargetSpec,
+    TargetSpecExtensions, WebhookSource, same_key,
 };
 use crate::ids::Timestamp;
 use crate::name::Name;

@@ -2,9 +2,10 @@
 //!
 //! Commands are pure data. Permissions are checked before a command is proposed, and [`crate::state`] applies it.
 //!
-//! Compatibility: the order of the variants is part of the stored form. Add new ones at the end, together with a new
-//! [`CURRENT_VERSION`]; never remove or reorder any. An old log is replayed with the old behaviour, so a change in
-//! [`crate::state`] has to depend on the entry's version.
+//! Compatibility: the order of the variants is part of the stored form. Add new ones at the end, in a version that no
+//! release has; never remove or reorder any. A new field of a spec needs no new command: see `extension`.
+//! Versions up to 6 are stored in the forms of [`crate::compat`]. An old log is replayed with the old behaviour, so a
+//! change in [`crate::state`] has to depend on the entry's version.
 //!
 //! | version | changes |
 //! |---|---|
@@ -33,8 +34,11 @@
 //! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
 //! | 6 | failover to topics that were opened by hand: `CopyBack` |
 //! | 6 | sites: `Site` |
+//! | 7 | specs and records end in tagged extensions |
 
 mod build;
+mod envelope;
+pub(crate) mod frozen;
 mod parts;
 mod since;
 
@@ -42,6 +46,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::envelope::Envelope;
+pub use self::frozen::{deserialize_v6, fits_v6, serialize_v6};
 pub use self::parts::{
     BrokerChange, ExpectedStream, GroupOffsets, NewPartition, OffsetRange, Progress, QueueChange, RenamedBroker,
     ResealedSecret, SeenQueue,
@@ -63,29 +69,9 @@ use crate::site::SiteCommand;
 use crate::stream::StreamSpec;
 use crate::topic::QueueId;
 use crate::user::UserSpec;
-
-/// Latest version of the command set. A node that reads a later one from the log stops: skipping an unknown command
-/// would make its state diverge.
-///
-/// The feature `next-commands` adds one more version with a test-only command, for upgrade tests.
-pub const CURRENT_VERSION: u16 = if cfg!(feature = "next-commands") { RELEASED_VERSION + 1 } else { RELEASED_VERSION };
-
-/// Latest version in a release. No release has version 6 yet; until then, new commands are added to it.
-pub(crate) const RELEASED_VERSION: u16 = 6;
+pub use crate::version::CURRENT_VERSION;
 
 pub const AUDITED_SINCE: u16 = 5;
-
-/// A command with its log metadata.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Envelope {
-    /// Version of the command set that the proposer used.
-    pub version: u16,
-    /// Random id that matches the applied entry to the waiting proposer. Never interpreted.
-    pub request: u128,
-    /// Wall clock of the proposer: the only time that `apply` sees.
-    pub at: Timestamp,
-    pub command: Command,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
@@ -473,7 +459,4 @@ pub enum Command {
     },
     /// Sites and their operations.
     Site(SiteCommand),
-    /// Increments the number of marks. For upgrade tests only.
-    #[cfg(feature = "next-commands")]
-    Mark,
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::broker::{KnownBroker, MAXIMUM_BROKERS, MAXIMUM_STORE_MARKS, StoreMark};
 pub use self::credentials::{CredentialProvider, CredentialSource};
+use crate::extension::extensions;
 use crate::ids::{InstanceIdentity, Timestamp};
 use crate::name::Name;
 
@@ -98,6 +99,7 @@ pub struct InstanceSpec {
     pub network: Option<Name>,
     /// Name of the RocketMQ cluster, if the name servers know several.
     pub cluster: Option<String>,
+    pub extensions: InstanceSpecExtensions,
 }
 
 impl InstanceSpec {
@@ -105,8 +107,8 @@ impl InstanceSpec {
     #[must_use]
     pub fn new(name: Name, region: Name, name_servers: Vec<String>) -> Self {
         let (protocol, administration, credentials) = (Protocol::Remoting, Vec::new(), None);
-        let (tls, network, cluster) = (None, None, None);
-        Self { name, region, name_servers, protocol, administration, credentials, tls, network, cluster }
+        let (tls, network, cluster, extensions) = Default::default();
+        Self { name, region, name_servers, protocol, administration, credentials, tls, network, cluster, extensions }
     }
 }
 
@@ -120,12 +122,18 @@ pub struct Instance {
     pub created_at: Timestamp,
     /// Brokers that were seen, by their current name.
     pub brokers: BTreeMap<String, KnownBroker>,
+    pub extensions: InstanceExtensions,
+}
+
+extensions! {
+    InstanceSpecExtensions {}
+    InstanceExtensions {}
 }
 
 impl Instance {
     /// An instance of which no broker was seen yet.
     #[must_use]
     pub fn new(spec: InstanceSpec, identity: InstanceIdentity, version: u64, created_at: Timestamp) -> Self {
-        Self { spec, identity, version, created_at, brokers: BTreeMap::new() }
+        Self { spec, identity, version, created_at, brokers: BTreeMap::new(), extensions: Default::default() }
     }
 }

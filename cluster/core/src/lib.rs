@@ -6,8 +6,8 @@
 //!
 //! Suggested reading order: [`ids`], [`instance`], [`network`], [`topic`], [`stream`], [`rules`], [`delivery`],
 //! [`link`], [`operation`], [`site`], [`queue_part`], [`source_queue`], [`partition`], [`checkpoint`],
-//! [`group_offset`], [`node`], [`user`], [`provenance`], [`command`], [`outcome`], [`state`], [`compat`],
-//! [`error_code`].
+//! [`group_offset`], [`node`], [`user`], [`provenance`], [`command`], [`outcome`], [`state`], `extension`,
+//! [`compat`], [`error_code`].
 
 pub mod about;
 pub mod audit;
@@ -21,6 +21,7 @@ pub mod compat;
 pub mod delayed;
 pub mod delivery;
 pub mod error_code;
+mod extension;
 pub mod failover_rule;
 pub mod fault;
 pub mod file_text;
@@ -54,3 +55,4 @@ pub mod time_text;
 pub mod topic;
 pub mod user;
 pub mod verified;
+mod version;

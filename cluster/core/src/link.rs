@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::about::About;
 use crate::delayed;
 use crate::delivery::Delivery;
+use crate::extension::extensions;
 use crate::failover_rule::FailoverRule;
 use crate::ids::{LinkId, Timestamp};
 use crate::name::{MAXIMUM_NAME_BYTES, Name, plain};
@@ -172,6 +173,7 @@ pub struct StreamOptions {
     pub delivery: Delivery,
     /// Side that filters messages.
     pub filter_at: FilterAt,
+    pub extensions: StreamOptionsExtensions,
 }
 
 /// Options for some topics of a link.
@@ -212,6 +214,7 @@ pub struct LinkSpec {
     /// Limits over all of its streams. [`Link::rate_limit`] is the one that applies.
     pub rate_limit: RateLimit,
     pub sync_settings: SettingsSync,
+    pub extensions: LinkSpecExtensions,
 }
 
 impl LinkSpec {
@@ -312,6 +315,13 @@ pub struct Link {
     pub operation: Option<Operation>,
     /// Users that are denied sending to topics of the link, by the instance where that applies.
     pub fences: BTreeMap<Name, BTreeSet<String>>,
+    pub extensions: LinkExtensions,
+}
+
+extensions! {
+    StreamOptionsExtensions {}
+    LinkSpecExtensions {}
+    LinkExtensions {}
 }
 
 impl Link {
@@ -329,6 +339,7 @@ impl Link {
             undecided: false,
             operation: None,
             fences: BTreeMap::new(),
+            extensions: Default::default(),
             spec,
         }
     }
@@ -349,7 +360,8 @@ impl Link {
     #[must_use]
     pub fn stream(&self, name: Name, found: &FoundTopic) -> StreamSpec {
         let from = &found.source.instance;
-        let StreamOptions { rules, run, delivery, filter_at } = self.options_for(&found.topic, from);
+        let StreamOptions { rules, run, delivery, filter_at, extensions: StreamOptionsExtensions {} } =
+            self.options_for(&found.topic, from);
         let with_margin = |at: Timestamp| StartPosition::Timestamp(at.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS));
         let start = match (self.both_ways_since.filter(|_| *from == self.spec.target), self.spec.start) {
             _ if delayed::is_delay_topic(&found.topic) => StartPosition::Earliest,
@@ -371,6 +383,7 @@ impl Link {
             consumer_group: None,
             about: Arc::default(),
             networks: StreamNetworks::default(),
+            extensions: Default::default(),
         }
     }
 

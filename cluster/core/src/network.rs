@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::extension::extensions;
 use crate::ids::Timestamp;
 use crate::instance::SecretReference;
 use crate::name::Name;
@@ -30,6 +31,7 @@ pub struct NetworkSpec {
     /// Allowed destinations, such as `10.0.0.0/8:9876-10912` or `*.example.com:9876`; empty to allow all.
     pub allow: Vec<String>,
     pub limits: NetworkLimits,
+    pub extensions: NetworkSpecExtensions,
 }
 
 /// Connection limits of a network, per node. None for no limit.
@@ -88,6 +90,12 @@ pub struct Network {
     /// Index of the log entry that last changed how connections are established.
     pub connections_changed: u64,
     pub created_at: Timestamp,
+    pub extensions: NetworkExtensions,
+}
+
+extensions! {
+    NetworkSpecExtensions {}
+    NetworkExtensions {}
 }
 
 /// An instance, together with the network used to connect to it.

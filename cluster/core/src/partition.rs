@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::Checkpoint;
 use crate::delivery::ParkedRecord;
+use crate::extension::extensions;
 use crate::fault::{Fault, Resolution};
 use crate::group_offset::WrittenOffset;
 use crate::ids::{Epoch, Generation, Incarnation, NodeId, StreamId, Timestamp};
@@ -111,6 +112,11 @@ pub struct Partition {
     pub queue: SourceQueue,
     /// Offsets in the target queue that were written last for consumer groups, by group. Only with a link.
     pub group_offsets: Arc<BTreeMap<String, WrittenOffset>>,
+    pub extensions: PartitionExtensions,
+}
+
+extensions! {
+    PartitionExtensions {}
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::extension::extensions;
 use crate::ids::Timestamp;
 use crate::link::Link;
 use crate::name::Name;
@@ -32,6 +33,7 @@ pub struct SiteSpec {
     pub stages: Vec<Vec<Name>>,
     /// The instance at the site, for links where it is not their source.
     pub homes: BTreeMap<Name, Name>,
+    pub extensions: SiteSpecExtensions,
 }
 
 impl SiteSpec {
@@ -76,6 +78,12 @@ pub struct Site {
     pub created_at: Timestamp,
     /// The current operation, or the last one as its summary.
     pub operation: Option<SiteOperation>,
+    pub extensions: SiteExtensions,
+}
+
+extensions! {
+    SiteSpecExtensions {}
+    SiteExtensions {}
 }
 
 impl Site {

@@ -9,12 +9,11 @@
 
 mod broker;
 mod catalog;
+pub(crate) mod frozen;
 mod group_offset;
 mod instance;
 mod link;
 mod network;
-#[cfg(feature = "next-commands")]
-mod next;
 mod node;
 mod operation;
 mod partition;
@@ -38,6 +37,7 @@ use self::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::bus::{Catalog, Reader, ReaderId};
 use crate::command::{Command, Envelope};
+use crate::extension::extensions;
 use crate::ids::{ClusterId, LinkId, NodeId, SealingKeyId, StreamId, Timestamp};
 use crate::instance::Instance;
 use crate::link::Link;
@@ -78,9 +78,11 @@ pub struct State {
     pub catalog: Arc<Catalog>,
     pub readers: BTreeMap<ReaderId, Arc<Reader>>,
     pub sites: BTreeMap<Name, Site>,
-    /// Number of applied test-only commands.
-    #[cfg(feature = "next-commands")]
-    pub marks: u64,
+    pub extensions: StateExtensions,
+}
+
+extensions! {
+    StateExtensions {}
 }
 
 impl State {
@@ -185,11 +187,6 @@ impl State {
             Command::NoteGroupOffsets { node, written } => self.note_group_offsets(*node, written),
             Command::Site(command) => self.apply_to_sites(command, entry),
             Command::Bus(command) => self.apply_to_buses(command, entry),
-            #[cfg(feature = "next-commands")]
-            Command::Mark => {
-                self.marks = self.marks.saturating_add(1);
-                Ok(Outcome::Done)
-            }
         }
     }
 

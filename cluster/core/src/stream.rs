@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::about::About;
 use crate::delayed::is_delay_topic;
 use crate::delivery::Delivery;
+use crate::extension::extensions;
 use crate::ids::{Generation, RuleVersion, StreamId, Timestamp};
 use crate::name::Name;
 use crate::network::InstanceRoute;
@@ -128,9 +129,32 @@ pub struct StreamSpec {
     /// Description, labels and annotations.
     pub about: Arc<About>,
     pub networks: StreamNetworks,
+    pub extensions: StreamSpecExtensions,
 }
 
 impl StreamSpec {
+    /// A stream that copies all messages, with the default options.
+    #[must_use]
+    pub fn new(name: Name, source: Endpoint, target: Endpoint, start: StartPosition) -> Self {
+        let (rules, run, delivery, mapping, filter_at, consumer_group, about, networks, extensions) =
+            Default::default();
+        Self {
+            name,
+            source,
+            target,
+            start,
+            rules,
+            run,
+            delivery,
+            mapping,
+            filter_at,
+            consumer_group,
+            about,
+            networks,
+            extensions,
+        }
+    }
+
     /// Size of its rules and descriptions.
     #[must_use]
     pub fn text_bytes(&self) -> usize {
@@ -238,6 +262,12 @@ pub struct Stream {
     /// Time of the first start; until then, time of creation.
     pub started_at: Timestamp,
     pub changed_at: Timestamp,
+    pub extensions: StreamExtensions,
+}
+
+extensions! {
+    StreamSpecExtensions {}
+    StreamExtensions {}
 }
 
 impl Stream {

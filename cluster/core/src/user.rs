@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::extension::extensions;
 use crate::ids::Timestamp;
 use crate::link::Pattern;
 use crate::name::Name;
@@ -157,6 +158,7 @@ pub struct UserSpec {
     pub streams: Vec<NamePattern>,
     /// Topics to which access is limited, in addition to `streams`; empty for all topics.
     pub topics: Vec<TopicPattern>,
+    pub extensions: UserSpecExtensions,
 }
 
 impl UserSpec {
@@ -192,6 +194,12 @@ pub struct User {
     /// Increases with each change of `spec`; compared with `If-Match`.
     pub version: u64,
     pub created_at: Timestamp,
+    pub extensions: UserExtensions,
+}
+
+extensions! {
+    UserSpecExtensions {}
+    UserExtensions {}
 }
 
 #[cfg(test)]
@@ -218,6 +226,7 @@ mod tests {
             role: Role::Viewer,
             streams: Vec::new(),
             topics: topics.iter().map(|topic| TopicPattern::new(*topic).unwrap()).collect(),
+            extensions: Default::default(),
         };
         let included = |topics: &[&str]| {
             let spec = limited(topics);

@@ -29,7 +29,13 @@ fn audited(state: &mut State, index: u64, command: Command) -> Outcome {
 #[test]
 fn audited_commands_have_the_same_effect_and_leave_a_record() {
     let mut state = State::default();
-    let spec = UserSpec { name: name("bob"), role: Role::Viewer, streams: Vec::new(), topics: Vec::new() };
+    let spec = UserSpec {
+        name: name("bob"),
+        role: Role::Viewer,
+        streams: Vec::new(),
+        topics: Vec::new(),
+        extensions: Default::default(),
+    };
     let make = || Command::put_user(spec.clone(), None);
     assert_eq!(audited(&mut state, 4, make()), Outcome::Changed(4));
     assert!(matches!(audited(&mut state, 5, make()), Outcome::Refused(_)));

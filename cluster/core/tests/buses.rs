@@ -55,9 +55,17 @@ fn rule(targets: &[&str]) -> RuleSpec {
         concurrency: 1,
         events_per_second: None,
         annotation: None,
+        extensions: Default::default(),
     };
     let (description, pattern) = (String::new(), "{}".to_owned());
-    RuleSpec { id: rule_id(), description, pattern, enabled: true, targets: targets.iter().map(target).collect() }
+    RuleSpec {
+        id: rule_id(),
+        description,
+        pattern,
+        enabled: true,
+        targets: targets.iter().map(target).collect(),
+        extensions: Default::default(),
+    }
 }
 
 impl Replica {
@@ -71,8 +79,14 @@ impl Replica {
         }
         let instance = InstanceSpec::new(name("qingdao"), name("here"), vec!["127.0.0.1:9876".to_owned()]);
         replica.apply(Command::put_instance(instance, InstanceIdentity(1), None));
-        let bus =
-            BusSpec { name: name("shop"), description: String::new(), topic: topic("bus"), queues: 1, traces: true };
+        let bus = BusSpec {
+            name: name("shop"),
+            description: String::new(),
+            topic: topic("bus"),
+            queues: 1,
+            traces: true,
+            extensions: Default::default(),
+        };
         replica.put(Object::Bus(Arc::new(bus)), 0);
         replica.put_rule(rule(targets), 5);
         replica

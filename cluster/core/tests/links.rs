@@ -48,6 +48,7 @@ fn spec(excluded: &[&str], tags: &str) -> LinkSpec {
         failover_rule: None,
         rate_limit: Default::default(),
         sync_settings: Default::default(),
+        extensions: Default::default(),
     }
 }
 

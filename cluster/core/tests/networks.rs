@@ -7,14 +7,13 @@ mod replica;
 use std::collections::BTreeMap;
 
 use causeway_core::command::Command;
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::InstanceIdentity;
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::network::{NetworkLimits, NetworkSpec, PathSpec};
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::state::State;
-use causeway_core::stream::{RunOptions, StreamNetworks, StreamSpec};
+use causeway_core::stream::{StreamNetworks, StreamSpec};
 use causeway_core::topic::{Endpoint, StartPosition};
 use proptest::prelude::*;
 
@@ -32,6 +31,7 @@ fn network(text: &str, alias: &str, allow: &str) -> NetworkSpec {
         address_map: [].into(),
         allow: vec![allow.to_owned()],
         limits: NetworkLimits::default(),
+        extensions: Default::default(),
     }
 }
 
@@ -102,8 +102,7 @@ fn a_stream_with_its_own_network_reconnects_when_it_changes_and_prevents_its_rem
     replica.put_network(network("one", "vsw-1", "a"));
     let end = |topic: &str| Endpoint { instance: name("hohhot"), topic: topic.to_owned() };
     let (source, target, start) = (end("orders"), end("copies"), StartPosition::Latest);
-    let (tag_expression, run) = ("*".to_owned(), RunOptions::default());
-    let spec = StreamSpec::from(StreamSpecV1 { name: name("orders"), source, target, start, tag_expression, run });
+    let spec = StreamSpec::new(name("orders"), source, target, start);
     let by = |text| StreamNetworks { source: Some(name(text)), target: None };
     let missing = Command::create_stream(StreamSpec { networks: by("two"), ..spec.clone() });
     assert_eq!(replica.apply(missing), Outcome::Refused(Refusal::NoSuchNetwork(name("two"))));

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use causeway_core::checkpoint::Checkpoint;
 use causeway_core::codec;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition, Progress};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::fault::{Fault, Resolution};
 use causeway_core::group_offset::WrittenOffset;
 use causeway_core::ids::{Epoch, Incarnation, InstanceIdentity, NodeId, RuleVersion, SealingKeyId, Timestamp};
@@ -18,7 +17,7 @@ use causeway_core::outcome::{Limit, Outcome, Refusal};
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
 use causeway_core::state::restore::BEGINNINGS;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 
 fn name(text: &str) -> Name {
@@ -82,15 +81,8 @@ impl Replica {
             replica.apply(Command::put_instance(spec, InstanceIdentity(identity), None));
         }
         let end = |instance: &str| Endpoint { instance: name(instance), topic: "orders".into() };
-        let spec = StreamSpecV1 {
-            name: name("orders"),
-            source: end("qingdao"),
-            target: end("hohhot"),
-            start: StartPosition::Earliest,
-            tag_expression: "*".into(),
-            run: RunOptions::default(),
-        };
-        let Outcome::StreamCreated(stream) = replica.apply(Command::CreateStream { spec }) else { panic!("no stream") };
+        let spec = StreamSpec::new(name("orders"), end("qingdao"), end("hohhot"), StartPosition::Earliest);
+        let Outcome::StreamCreated(stream) = replica.apply(Command::create_stream(spec)) else { panic!("no stream") };
         let source = QueueId { broker: "broker-a".into(), queue: 0 };
         let partitions = vec![NewPartition { source: source.clone(), target: source.clone() }];
         replica.apply(Command::AddPartitions { stream, partitions });

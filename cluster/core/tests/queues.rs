@@ -19,7 +19,7 @@ use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::queue_part::QueuePart;
 use causeway_core::source_queue::{QueueEnd, QueuePhase, SourceQueue};
 use causeway_core::state::State;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use proptest::prelude::*;
 
@@ -67,15 +67,8 @@ fn copying() -> Replica {
         replica.apply(Command::put_instance(spec, identity, None));
     }
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "orders".to_owned() };
-    let spec = causeway_core::compat::StreamSpecV1 {
-        name: name("orders"),
-        source: end("qingdao"),
-        target: end("hohhot"),
-        start: StartPosition::Earliest,
-        tag_expression: "*".to_owned(),
-        run: RunOptions::default(),
-    };
-    assert_eq!(replica.apply(Command::CreateStream { spec }), Outcome::StreamCreated(STREAM));
+    let spec = StreamSpec::new(name("orders"), end("qingdao"), end("hohhot"), StartPosition::Earliest);
+    assert_eq!(replica.apply(Command::create_stream(spec)), Outcome::StreamCreated(STREAM));
     for broker in ["broker-a", "broker-b"] {
         replica.find(broker);
         replica.apply(Command::Assign { partition: id(broker), node: ME, epoch: Epoch(1) });

@@ -59,6 +59,7 @@ impl Replica {
                 failover_rule: None,
                 rate_limit: Default::default(),
                 sync_settings: Default::default(),
+                extensions: Default::default(),
             };
             replica.accept(Command::put_link(spec, None));
             let end = |instance: &str| Endpoint { instance: name(instance), topic: link.to_owned() };
@@ -157,7 +158,10 @@ impl Replica {
 
 fn put(site: &str, stages: &[&str], expected: Option<u64>) -> Command {
     let stages = stages.iter().map(|links| names(links)).collect();
-    Command::Site(SiteCommand::Put { spec: SiteSpec { name: name(site), stages, homes: BTreeMap::new() }, expected })
+    Command::Site(SiteCommand::Put {
+        spec: SiteSpec { name: name(site), stages, homes: BTreeMap::new(), extensions: Default::default() },
+        expected,
+    })
 }
 
 #[test]

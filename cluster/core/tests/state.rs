@@ -5,7 +5,6 @@
 use causeway_core::checkpoint::{Checkpoint, LastCopy};
 use causeway_core::codec;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition, Progress};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::fault::{Fault, Resolution};
 use causeway_core::ids::{ClusterId, Epoch, Incarnation, InstanceIdentity, NodeId, RuleVersion, StreamId, Timestamp};
 use causeway_core::instance::InstanceSpec;
@@ -13,8 +12,9 @@ use causeway_core::name::Name;
 use causeway_core::network::{NetworkLimits, NetworkSpec, PathSpec};
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::partition::{PartitionId, RaisedFault};
+use causeway_core::rules::Rules;
 use causeway_core::state::State;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use proptest::prelude::*;
 
@@ -36,16 +36,7 @@ fn instance(text: &str) -> Command {
 
 fn stream(text: &str, start: StartPosition) -> Command {
     let end = |instance: &str| Endpoint { instance: name(instance), topic: text.into() };
-    Command::CreateStream {
-        spec: StreamSpecV1 {
-            name: name(text),
-            source: end("qingdao"),
-            target: end("hohhot"),
-            start,
-            tag_expression: "*".into(),
-            run: RunOptions::default(),
-        },
-    }
+    Command::create_stream(StreamSpec::new(name(text), end("qingdao"), end("hohhot"), start))
 }
 
 fn checkpoint(epoch: u64, source_next: i64) -> Checkpoint {
@@ -313,9 +304,9 @@ fn a_stream_that_duplicates_another_one_is_rejected() {
     let (mut replica, _) = Replica::with_partition();
     let Command::CreateStream { spec } = stream("orders", StartPosition::Earliest) else { panic!("a stream") };
     let mut create = |text: &str, tags: &str, topic: &str| {
-        let mut spec = StreamSpecV1 { name: name(text), tag_expression: tags.into(), ..spec.clone() };
+        let mut spec = StreamSpec { name: name(text), rules: Rules::of_tags(tags).into(), ..spec.clone().into() };
         spec.target.topic = topic.into();
-        replica.apply(Command::CreateStream { spec })
+        replica.apply(Command::create_stream(spec))
     };
     let duplicate_of = |text| Outcome::Refused(Refusal::DuplicateStream(name(text)));
     assert_eq!(create("again", "*", "orders"), duplicate_of("orders"));
@@ -414,6 +405,7 @@ fn any_command() -> impl Strategy<Value = Command> {
             address_map: [].into(),
             allow: vec![format!("10.0.0.{}", changes / 2)],
             limits: NetworkLimits::default(),
+            extensions: Default::default(),
         },
         expected: changes.checked_sub(1),
     };

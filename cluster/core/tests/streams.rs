@@ -44,6 +44,7 @@ fn spec() -> StreamSpec {
         consumer_group: None,
         about: Arc::default(),
         networks: StreamNetworks::default(),
+        extensions: Default::default(),
     }
 }
 

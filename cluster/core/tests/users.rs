@@ -20,7 +20,13 @@ fn name(text: &str) -> Name {
 }
 
 fn spec(user: &str, role: Role) -> UserSpec {
-    UserSpec { name: name(user), role, streams: vec![NamePattern::new("orders-*").unwrap()], topics: Vec::new() }
+    UserSpec {
+        name: name(user),
+        role,
+        streams: vec![NamePattern::new("orders-*").unwrap()],
+        topics: Vec::new(),
+        extensions: Default::default(),
+    }
 }
 
 impl Replica {
@@ -137,6 +143,7 @@ fn resealing_replaces_unchanged_secrets_and_nothing_else() {
         address_map: [].into(),
         allow: Vec::new(),
         limits: NetworkLimits::default(),
+        extensions: Default::default(),
     };
     replica.apply(Command::PutNetwork { spec, expected: None });
     let sealed = |replica: &Replica| replica.state.sealed_secrets().map(<[u8]>::to_vec).collect::<Vec<_>>();

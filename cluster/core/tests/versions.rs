@@ -44,7 +44,13 @@ fn instance() -> InstanceSpec {
 }
 
 fn user() -> UserSpec {
-    UserSpec { name: name("ann"), role: Role::Viewer, streams: Vec::new(), topics: Vec::new() }
+    UserSpec {
+        name: name("ann"),
+        role: Role::Viewer,
+        streams: Vec::new(),
+        topics: Vec::new(),
+        extensions: Default::default(),
+    }
 }
 
 fn link() -> LinkSpec {
@@ -65,6 +71,7 @@ fn link() -> LinkSpec {
         failover_rule: None,
         rate_limit: Default::default(),
         sync_settings: Default::default(),
+        extensions: Default::default(),
     }
 }
 
@@ -103,10 +110,10 @@ fn commands_of_the_released_version_are_read_and_proposed_unchanged() {
         let Command::Audited { command, .. } = &envelope.command else { panic!("{envelope:?}") };
         let (subject, again) = match &**command {
             Command::PutInstance { spec, identity, expected } => {
-                (&spec.name, Command::put_instance(spec.clone().into(), *identity, *expected))
+                (spec.name(), Command::put_instance(spec.clone().into(), *identity, *expected))
             }
-            Command::PutLink { spec, expected } => (&spec.name, Command::put_link(spec.clone().into(), *expected)),
-            Command::PutUser { spec, expected } => (&spec.name, Command::put_user(spec.clone().into(), *expected)),
+            Command::PutLink { spec, expected } => (spec.name(), Command::put_link(spec.clone().into(), *expected)),
+            Command::PutUser { spec, expected } => (spec.name(), Command::put_user(spec.clone().into(), *expected)),
             other => panic!("{other:?}"),
         };
         assert_eq!(again, **command);

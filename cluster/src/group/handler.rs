@@ -53,7 +53,7 @@ impl GroupHandler {
     async fn try_answer(&self, from: NodeId, request: Request) -> Result<Answer, Error> {
         let handle = self.handle.upgrade().ok_or(Error::Stopped)?;
         match request {
-            Request::Propose(command) => {
+            Request::Propose(command) | Request::ProposeLater(command) => {
                 let outcome = self.propose_checked(&handle, *command).await?;
                 Ok(Answer::Outcome { outcome, applied: handle.status().applied })
             }
@@ -192,7 +192,7 @@ impl GroupHandler {
     async fn forward(&self, handle: &Handle, leader: NodeId, command: Command) -> Result<(Outcome, u64), Error> {
         let wire = self.wire.get().ok_or(Error::NotLeader { leader: Some(leader) })?;
         let limit = handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT);
-        let asked = wire.transport.request(leader, Request::Propose(Box::new(command)).encode()?, limit).await;
+        let asked = wire.transport.request(leader, Request::propose(command).encode()?, limit).await;
         match Answer::decode(&asked.map_err(|error| from_transport(leader, error))?)? {
             Answer::Outcome { outcome, applied } => Ok((outcome, applied)),
             Answer::Failed(failure) => Err(failure.into()),

@@ -5,13 +5,12 @@ pub(crate) mod group;
 use std::path::Path;
 
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::{ClusterId, InstanceIdentity, NodeId, Timestamp};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::network::{NetworkLimits, NetworkSpec, PathSpec};
 use causeway_core::outcome::Outcome;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, StartPosition};
 use proptest::prelude::*;
 use tokio::sync::oneshot;
@@ -43,22 +42,14 @@ pub(crate) fn instance(text: &str) -> Command {
 
 pub(crate) fn stream(text: &str) -> Command {
     let end = |instance: &str| Endpoint { instance: name(instance), topic: text.to_owned() };
-    Command::CreateStream {
-        spec: StreamSpecV1 {
-            name: name(text),
-            source: end("one"),
-            target: end("two"),
-            start: StartPosition::Earliest,
-            tag_expression: "*".to_owned(),
-            run: RunOptions::default(),
-        },
-    }
+    Command::create_stream(StreamSpec::new(name(text), end("one"), end("two"), StartPosition::Earliest))
 }
 
 fn network(text: &str) -> Command {
     let (aliases, paths, address_map, allow) = ([].into(), vec![PathSpec::default()], [].into(), Vec::new());
     let limits = NetworkLimits::default();
-    let spec = NetworkSpec { name: name(text), aliases, paths, address_map, allow, limits };
+    let spec =
+        NetworkSpec { name: name(text), aliases, paths, address_map, allow, limits, extensions: Default::default() };
     Command::PutNetwork { spec, expected: None }
 }
 

@@ -2,14 +2,13 @@
 //! regardless of its state.
 
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::{ClusterId, InstanceIdentity, NodeId, Timestamp};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::node::{JoinToken, MemberRole, ProcessId};
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use tokio::sync::oneshot;
 
@@ -173,9 +172,7 @@ fn next_to_set_up(view: &State, partitions: u32) -> Command {
     } else {
         let end = |instance: &str| Endpoint { instance: name(instance), topic: "orders".to_owned() };
         let (source, target) = (end("one"), end("two"));
-        let (start, run) = (StartPosition::Earliest, RunOptions::default());
-        let spec = StreamSpecV1 { name: name("orders"), source, target, start, tag_expression: "*".to_owned(), run };
-        Command::CreateStream { spec }
+        Command::create_stream(StreamSpec::new(name("orders"), source, target, StartPosition::Earliest))
     }
 }
 

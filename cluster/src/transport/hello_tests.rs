@@ -90,3 +90,8 @@ proptest! {
         let _ = hello(Some(1), 1, "a", 100).validate(&bytes, &Expected::default(), caller(None));
     }
 }
+
+#[test]
+fn a_hello_has_the_released_bytes() {
+    causeway_test_support::golden::check::<Hello>("hello");
+}

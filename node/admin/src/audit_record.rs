@@ -135,7 +135,7 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
             AuditedChange::new("instance.delete", name, old_instance(name).unwrap_or_default(), Value::Null)
         }
         Command::CreateStream { spec } => {
-            AuditedChange::put(streams, &spec.name, None, of_stream(&spec.clone().into()))
+            AuditedChange::put(streams, spec.name(), None, of_stream(&spec.clone().into()))
         }
         Command::PutStream { spec, .. } => {
             AuditedChange::put(streams, &spec.name, old_stream(&spec.name), of_stream(spec))
@@ -281,8 +281,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         | Command::NoteGroupOffsets { .. }
         | Command::Note
         | Command::Audited { .. } => AuditedChange::new("cluster.change", "", Value::Null, Value::Null),
-        #[cfg(feature = "next-commands")]
-        Command::Mark => AuditedChange::new("cluster.change", "", Value::Null, Value::Null),
     }
 }
 
@@ -412,7 +410,13 @@ mod tests {
 
     #[test]
     fn a_new_thing_has_nothing_before_and_a_removed_one_nothing_after() {
-        let spec = UserSpec { name: name("bob"), role: Role::Viewer, streams: Vec::new(), topics: Vec::new() };
+        let spec = UserSpec {
+            name: name("bob"),
+            role: Role::Viewer,
+            streams: Vec::new(),
+            topics: Vec::new(),
+            extensions: Default::default(),
+        };
         let (what, changes) = changes_of(&Command::put_user(spec, None));
         assert_eq!(what, "user.create bob");
         assert_eq!(changes, [change("role", "", "viewer"), change("streams", "", "[]")]);

@@ -6,5 +6,3 @@ pub mod nodes;
 pub(crate) mod ready;
 pub mod status;
 pub(crate) mod upgrade;
-#[cfg(feature = "next-commands")]
-pub(crate) mod upgrade_test;

@@ -20,7 +20,10 @@ const SECRET: &str = "test-secret";
 /// Creates a user with an access key.
 fn user(fixture: &Fixture, user: &str, role: Role, streams: &[&str]) {
     let streams = streams.iter().map(|text| NamePattern::new(*text).unwrap()).collect();
-    fixture.cluster.apply(Command::put_user(UserSpec { name: name(user), role, streams, topics: Vec::new() }, None));
+    fixture.cluster.apply(Command::put_user(
+        UserSpec { name: name(user), role, streams, topics: Vec::new(), extensions: Default::default() },
+        None,
+    ));
     give_key(fixture, user);
 }
 

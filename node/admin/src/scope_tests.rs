@@ -218,11 +218,19 @@ fn world(role: Role) -> Fixture {
         let found = FoundTopic { source: end("qingdao", &topic), target: end("hohhot", &topic), topic };
         let id = cluster.view_now().links[&name(link)].id;
         cluster.apply(Command::FollowTopic { link: id, found });
-        let spec = SiteSpec { name: name(link), stages: vec![vec![name(link)]], homes: BTreeMap::new() };
+        let spec = SiteSpec {
+            name: name(link),
+            stages: vec![vec![name(link)]],
+            homes: BTreeMap::new(),
+            extensions: Default::default(),
+        };
         cluster.apply(Command::Site(SiteCommand::Put { spec, expected: None }));
     }
     let (streams, topics) = (vec![NamePattern::new("orders*").unwrap()], vec![TopicPattern::new("orders*").unwrap()]);
-    cluster.apply(Command::put_user(UserSpec { name: name("limited"), role, streams, topics }, None));
+    cluster.apply(Command::put_user(
+        UserSpec { name: name("limited"), role, streams, topics, extensions: Default::default() },
+        None,
+    ));
     cluster.apply(Command::PutUserToken { user: name("limited"), hash: Some(token_hash("of limited")) });
     give_key(&fixture, "limited");
     fixture

@@ -225,7 +225,6 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
             web::PathConfig::default()
                 .error_handler(|_, request| Refused::NoSuchPath(request.path().to_owned()).into()),
         )
-        .configure(next_routes)
         .configure(page::routes)
         .configure(error_pages::routes)
         // Routes are tried in their order, and these get by far the most requests.
@@ -265,12 +264,6 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         .configure(users::routes)
         .configure(audit::routes)
         .default_service(web::to(no_such_path));
-}
-
-/// Adds the routes of the next command version, which no release contains.
-fn next_routes(_config: &mut web::ServiceConfig) {
-    #[cfg(feature = "next-commands")]
-    crate::cluster::upgrade_test::routes(_config);
 }
 
 async fn no_such_path(request: HttpRequest) -> Answer {

@@ -178,7 +178,7 @@ fn validated(who: &Identity, body: &PutSite, (whole, view): (&State, &State)) ->
     let unstaged = body.homes.keys().filter(|link| !named.contains(link));
     faults.extend(unstaged.map(|link| invalid("homes", format!("link {link} is in no stage"))));
     match name {
-        Some(name) if faults.is_empty() => Ok(SiteSpec { name, stages, homes }),
+        Some(name) if faults.is_empty() => Ok(SiteSpec { name, stages, homes, extensions: Default::default() }),
         _ => Err(Error::Invalid(faults)),
     }
 }
@@ -230,7 +230,7 @@ fn shown(view: &State, site: &Site) -> SiteView {
         undecided: link.undecided,
         operation: link.operation.as_ref().map(Into::into),
     });
-    let SiteSpec { name, stages, homes } = site.spec.clone();
+    let SiteSpec { name, stages, homes, .. } = site.spec.clone();
     let operation = site.operation.as_ref().map(|operation| shown_operation(view, operation));
     SiteView {
         name,

@@ -100,6 +100,7 @@ pub fn instance(
         tls: settings.tls.clone().map(Into::into),
         network,
         cluster,
+        extensions: Default::default(),
     });
     faults.end(spec.map(|spec| (spec, identity)))
 }

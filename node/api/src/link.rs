@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use causeway_core::delivery::Throttle;
 use causeway_core::ids::Timestamp;
-use causeway_core::link::{Direction, Link, LinkSpec, Pattern, Selection, StreamOptions, TopicMapping, TopicPolicy};
+use causeway_core::link::{
+    Direction, Link, LinkSpec, Pattern, Selection, StreamOptions, StreamOptionsExtensions, TopicMapping, TopicPolicy,
+};
 use causeway_core::name::Name;
 use causeway_core::rules::{BodyFormat, Rules, TransformRules};
 use causeway_core::run_state::RunState;
@@ -175,7 +177,7 @@ pub struct PolicySettings {
 
 impl From<&TopicPolicy> for PolicySettings {
     fn from(TopicPolicy { topics, options }: &TopicPolicy) -> Self {
-        let StreamOptions { rules, run, delivery, filter_at } = options;
+        let StreamOptions { rules, run, delivery, filter_at, extensions: StreamOptionsExtensions {} } = options;
         let Rules { tag_expression, sql, pattern, body_format, transform } = Rules::clone(rules);
         Self {
             topics: topics.clone(),
@@ -238,6 +240,7 @@ impl CreateLink {
             failover_rule: self.failover_rule.and_then(FailoverRuleSettings::into_rule),
             rate_limit: self.rate_limit.unwrap_or_default().into(),
             sync_settings: self.sync_settings.unwrap_or_default(),
+            extensions: Default::default(),
         }
     }
 }

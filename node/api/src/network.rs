@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use causeway_core::ids::Timestamp;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
-use causeway_core::network::{Network, NetworkLimits, NetworkSpec, PathSpec, ProxyProtocol, ProxySpec};
+use causeway_core::network::{
+    Network, NetworkLimits, NetworkSpec, NetworkSpecExtensions, PathSpec, ProxyProtocol, ProxySpec,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::instance::{SecretInput, secret_input};
@@ -120,7 +122,8 @@ impl NetworkView {
 
 impl From<&NetworkSpec> for PutNetwork {
     fn from(spec: &NetworkSpec) -> Self {
-        let NetworkSpec { name, aliases, paths, address_map, allow, limits } = spec.clone();
+        let NetworkSpec { name, aliases, paths, address_map, allow, limits, extensions: NetworkSpecExtensions {} } =
+            spec.clone();
         let paths = paths.into_iter().map(NetworkPath::from).collect();
         Self { name: name.to_string(), aliases, paths, address_map, allow, limits }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
-use causeway_core::site::{MoveState, Side, SiteSpec};
+use causeway_core::site::{MoveState, Side, SiteSpec, SiteSpecExtensions};
 use serde::{Deserialize, Serialize};
 
 use crate::operation::{OperationView, usual_route_seconds};
@@ -29,7 +29,7 @@ pub struct PutSite {
 }
 
 impl From<&SiteSpec> for PutSite {
-    fn from(SiteSpec { name, stages, homes }: &SiteSpec) -> Self {
+    fn from(SiteSpec { name, stages, homes, extensions: SiteSpecExtensions {} }: &SiteSpec) -> Self {
         Self {
             name: name.to_string(),
             stages: stages.iter().map(|links| links.iter().map(Name::to_string).collect()).collect(),
@@ -62,7 +62,12 @@ impl SiteView {
     /// The request that leaves it as it is.
     #[must_use]
     pub fn into_request(self) -> PutSite {
-        PutSite::from(&SiteSpec { name: self.name, stages: self.stages, homes: self.homes })
+        PutSite::from(&SiteSpec {
+            name: self.name,
+            stages: self.stages,
+            homes: self.homes,
+            extensions: Default::default(),
+        })
     }
 }
 

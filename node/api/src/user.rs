@@ -2,7 +2,7 @@
 
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
-use causeway_core::user::{NamePattern, Role, TopicPattern, User, UserSpec};
+use causeway_core::user::{NamePattern, Role, TopicPattern, User, UserSpec, UserSpecExtensions};
 use serde::{Deserialize, Serialize};
 
 /// A new user, or a changed one.
@@ -26,7 +26,7 @@ pub struct PutUser {
 
 impl From<PutUser> for UserSpec {
     fn from(PutUser { name, role, streams, topics }: PutUser) -> Self {
-        Self { name, role, streams, topics: topics.unwrap_or_default() }
+        Self { name, role, streams, topics: topics.unwrap_or_default(), extensions: Default::default() }
     }
 }
 
@@ -67,7 +67,7 @@ impl UserView {
     /// A user, without secrets.
     #[must_use]
     pub fn new(user: &User) -> Self {
-        let UserSpec { name, role, streams, topics } = user.spec.clone();
+        let UserSpec { name, role, streams, topics, extensions: UserSpecExtensions {} } = user.spec.clone();
         let keys = user.access_keys.iter();
         Self {
             name,

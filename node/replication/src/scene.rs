@@ -68,6 +68,7 @@ pub fn a_run() -> PartitionJob {
             parked: Vec::new(),
             queue: SourceQueue::default(),
             group_offsets: Arc::default(),
+            extensions: Default::default(),
         },
         source_region: Name::new("qingdao").unwrap(),
         source_topic: "orders".to_owned(),

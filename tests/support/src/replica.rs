@@ -62,6 +62,7 @@ pub fn stream() -> StreamSpec {
         consumer_group: None,
         about: Arc::default(),
         networks: StreamNetworks::default(),
+        extensions: Default::default(),
     }
 }
 

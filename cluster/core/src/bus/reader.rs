@@ -7,6 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::bus::RuleId;
+use crate::extension::extensions;
 use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
 
@@ -49,6 +50,11 @@ pub struct Reader {
     pub disabled_at: Option<Offsets>,
     /// The latest replay, finished or not.
     pub replay: Option<Replay>,
+    pub extensions: ReaderExtensions,
+}
+
+extensions! {
+    ReaderExtensions {}
 }
 
 impl Reader {

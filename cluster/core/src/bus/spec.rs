@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bus::{ObjectId, RuleId};
 use crate::delivery::{ErrorsTolerance, RetryStrategy};
+use crate::extension::extensions;
 use crate::instance::SecretReference;
 use crate::name::Name;
 use crate::rules::BodyFormat;
@@ -22,6 +23,7 @@ pub struct BusSpec {
     pub queues: u32,
     /// True if the answer to each delivery is recorded in [`Self::trace_topic`].
     pub traces: bool,
+    pub extensions: BusSpecExtensions,
 }
 
 impl BusSpec {
@@ -44,6 +46,7 @@ pub struct SourceSpec {
     pub origin: Origin,
     /// JSON with the parameters of EventBridge that have no effect here, so that its clients get them back.
     pub annotation: Option<String>,
+    pub extensions: SourceSpecExtensions,
 }
 
 /// Origin of a source's events.
@@ -135,6 +138,7 @@ pub struct RuleSpec {
     /// A disabled rule delivers nothing, and never delivers the events that arrive meanwhile.
     pub enabled: bool,
     pub targets: Vec<TargetSpec>,
+    pub extensions: RuleSpecExtensions,
 }
 
 impl RuleSpec {
@@ -164,6 +168,7 @@ pub struct TargetSpec {
     pub events_per_second: Option<u32>,
     /// Like [`SourceSpec::annotation`].
     pub annotation: Option<String>,
+    pub extensions: TargetSpecExtensions,
 }
 
 impl TargetSpec {
@@ -274,6 +279,7 @@ pub struct ConnectionSpec {
     pub parameters: Vec<Parameter>,
     /// Like [`SourceSpec::annotation`].
     pub annotation: Option<String>,
+    pub extensions: ConnectionSpecExtensions,
 }
 
 /// An API destination: an HTTP address with a method and credentials.
@@ -284,6 +290,7 @@ pub struct DestinationSpec {
     pub url: Setting,
     pub method: String,
     pub connection: Option<Name>,
+    pub extensions: DestinationSpecExtensions,
 }
 
 /// A secret that parameters name as `secret:NAME`.
@@ -291,4 +298,15 @@ pub struct DestinationSpec {
 pub struct SecretSpec {
     pub name: Name,
     pub value: SecretReference,
+    pub extensions: SecretSpecExtensions,
+}
+
+extensions! {
+    BusSpecExtensions {}
+    SourceSpecExtensions {}
+    RuleSpecExtensions {}
+    TargetSpecExtensions {}
+    ConnectionSpecExtensions {}
+    DestinationSpecExtensions {}
+    SecretSpecExtensions {}
 }

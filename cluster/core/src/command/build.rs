@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{Command, ExpectedStream, GroupOffsets};
+use crate::compat::{Frozen, InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, UserSpecV5};
 use crate::group_offset::MAXIMUM_GROUP_OFFSETS_PER_COMMAND;
 use crate::ids::{InstanceIdentity, NodeId};
 use crate::instance::InstanceSpec;
@@ -14,7 +15,7 @@ use crate::user::UserSpec;
 impl Command {
     #[must_use]
     pub fn put_instance(spec: InstanceSpec, identity: InstanceIdentity, expected: Option<u64>) -> Self {
-        match (spec.to_v1(), spec.to_v5()) {
+        match (InstanceSpecV1::freeze(&spec), InstanceSpecV5::freeze(&spec)) {
             (Some(spec), _) => Self::PutInstance { spec, identity, expected },
             (None, Some(spec)) => Self::RegisterInstance { spec, identity, expected },
             (None, None) => Self::SetInstance { spec, identity, expected },
@@ -23,7 +24,7 @@ impl Command {
 
     #[must_use]
     pub fn put_user(spec: UserSpec, expected: Option<u64>) -> Self {
-        match spec.to_v5() {
+        match UserSpecV5::freeze(&spec) {
             Some(spec) => Self::PutUser { spec, expected },
             None => Self::SetUser { spec, expected },
         }
@@ -31,7 +32,7 @@ impl Command {
 
     #[must_use]
     pub fn put_link(spec: LinkSpec, expected: Option<u64>) -> Self {
-        match spec.to_v5() {
+        match LinkSpecV5::freeze(&spec) {
             Some(spec) => Self::PutLink { spec, expected },
             None => Self::SetLink { spec, expected },
         }
@@ -39,7 +40,7 @@ impl Command {
 
     #[must_use]
     pub fn create_stream(spec: StreamSpec) -> Self {
-        match spec.to_v1() {
+        match StreamSpecV1::freeze(&spec) {
             Some(spec) => Self::CreateStream { spec },
             None => Self::PutStream { spec, before: ExpectedStream::Missing(DesiredState::Running) },
         }

@@ -1,16 +1,21 @@
 //! The version in which each command was introduced.
 
-#[cfg(feature = "next-commands")]
-use super::CURRENT_VERSION;
-use super::{AUDITED_SINCE, Command};
+use super::{AUDITED_SINCE, Command, fits_v6};
+use crate::extension;
+use crate::version::LAST_FROZEN_VERSION;
 
 impl Command {
-    /// Version of the command set that introduced this command. It must not be proposed before the cluster has that
-    /// version.
+    /// Oldest version of the command set that has this command and all values in it. It must not be proposed before
+    /// the cluster has that version.
     #[must_use]
     pub fn since(&self) -> u16 {
+        let of_values = if fits_v6(self) { 0 } else { extension::since(self).max(LAST_FROZEN_VERSION + 1) };
+        self.introduced_in().max(of_values)
+    }
+
+    fn introduced_in(&self) -> u16 {
         match self {
-            Self::CreateStream { spec } if spec.name.is_long() => 6,
+            Self::CreateStream { spec } if spec.name().is_long() => 6,
             Self::PutStream { spec, .. } if spec.name.is_long() => 6,
             Self::Initialise { .. }
             | Self::NodeStarted { .. }
@@ -75,9 +80,7 @@ impl Command {
             | Self::CopyBack { .. }
             | Self::Site(_)
             | Self::Bus(_) => 6,
-            Self::Audited { command, .. } => command.since().max(AUDITED_SINCE),
-            #[cfg(feature = "next-commands")]
-            Self::Mark => CURRENT_VERSION,
+            Self::Audited { command, .. } => command.introduced_in().max(AUDITED_SINCE),
         }
     }
 }

@@ -89,6 +89,7 @@ impl fmt::Display for CredentialProvider {
 mod tests {
     use super::*;
     use crate::command::Command;
+    use crate::compat::{Frozen as _, InstanceSpecV1};
     use crate::ids::InstanceIdentity;
     use crate::instance::{InstanceSpec, SecretReference};
     use crate::name::Name;
@@ -105,7 +106,7 @@ mod tests {
                 credentials: Some(source),
                 ..InstanceSpec::new(name.clone(), name.clone(), vec!["10.0.0.5:9876".to_owned()])
             };
-            let back = spec.to_v1().map(InstanceSpec::from);
+            let back = InstanceSpecV1::freeze(&spec).map(InstanceSpec::from);
             assert_eq!(back, is_old.then(|| spec.clone()));
             let command = Command::put_instance(spec, InstanceIdentity(1), None);
             assert_eq!(command.since(), if is_old { 1 } else { 5 });

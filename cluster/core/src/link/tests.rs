@@ -30,6 +30,7 @@ fn link() -> Link {
         failover_rule: None,
         rate_limit: Default::default(),
         sync_settings: Default::default(),
+        extensions: Default::default(),
     };
     Link::new(LinkId(7), spec, 7, Timestamp(9))
 }

@@ -6,13 +6,12 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::command::{CURRENT_VERSION, Envelope, NewPartition};
-use crate::compat::StreamSpecV1;
 use crate::ids::{ClusterId, Epoch, InstanceIdentity, StreamId, Timestamp};
 use crate::instance::InstanceSpec;
 use crate::name::Name;
 use crate::node::{JoinToken, MemberRole, NodeSpec, ProcessId};
 use crate::outcome::Outcome;
-use crate::stream::RunOptions;
+use crate::stream::StreamSpec;
 use crate::topic::{Endpoint, QueueId, StartPosition};
 
 const LIMITS: Limits = Limits { placements: 16, moves: 4, balances: true };
@@ -65,15 +64,13 @@ impl Cluster {
 
     fn stream(&mut self, text: &str, target: usize, queues: u32) -> StreamId {
         let end = |region: &str| Endpoint { instance: name(region), topic: text.into() };
-        let spec = StreamSpecV1 {
-            name: name(text),
-            source: end(REGIONS[(target + 1) % REGIONS.len()]),
-            target: end(REGIONS[target]),
-            start: StartPosition::Earliest,
-            tag_expression: "*".into(),
-            run: RunOptions::default(),
-        };
-        let Outcome::StreamCreated(stream) = self.apply(Command::CreateStream { spec }) else { panic!("{text}") };
+        let spec = StreamSpec::new(
+            name(text),
+            end(REGIONS[(target + 1) % REGIONS.len()]),
+            end(REGIONS[target]),
+            StartPosition::Earliest,
+        );
+        let Outcome::StreamCreated(stream) = self.apply(Command::create_stream(spec)) else { panic!("{text}") };
         let queue = |queue| QueueId { broker: "b".into(), queue };
         let new = |number| NewPartition { source: queue(number), target: queue(number) };
         self.apply(Command::AddPartitions { stream, partitions: (0..queues).map(new).collect() });

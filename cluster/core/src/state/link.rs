@@ -6,6 +6,7 @@ use super::{Entry, State, expect_version, later};
 use crate::ids::LinkId;
 use crate::link::{
     FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, StreamOptions,
+    StreamOptionsExtensions,
 };
 use crate::name::Name;
 use crate::outcome::{Limit, Outcome, Refusal, SwitchRefusal};
@@ -82,7 +83,8 @@ impl State {
             .filter_map(|stream| Some((stream.spec.clone(), stream.link.as_ref()?.topic.clone())))
             .collect();
         for (present, topic) in members {
-            let StreamOptions { rules, run, delivery, filter_at } = link.options_for(&topic, &present.source.instance);
+            let StreamOptions { rules, run, delivery, filter_at, extensions: StreamOptionsExtensions {} } =
+                link.options_for(&topic, &present.source.instance);
             let (name, source) = (present.name.clone(), present.source.instance.clone());
             self.change_stream(&StreamSpec { rules, run, delivery, filter_at, ..present }, entry)?;
             match (before.spec.selects(&topic), link.spec.selects(&topic)) {

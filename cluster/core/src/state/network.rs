@@ -73,7 +73,13 @@ impl State {
             (None, None) => {
                 let version = entry.first_version();
                 let (spec, connections_changed) = (spec.clone(), entry.index);
-                let network = Network { spec, version, connections_changed, created_at: entry.at };
+                let network = Network {
+                    spec,
+                    version,
+                    connections_changed,
+                    created_at: entry.at,
+                    extensions: Default::default(),
+                };
                 self.networks.insert(network.spec.name.clone(), network);
                 version
             }

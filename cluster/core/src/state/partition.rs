@@ -59,6 +59,7 @@ impl State {
                 parked: Vec::new(),
                 queue: SourceQueue { broker, ..SourceQueue::default() },
                 group_offsets: Arc::default(),
+                extensions: Default::default(),
             });
         }
         if let Some(stream) = self.streams.values_mut().find(|stream| stream.id == id) {

@@ -274,5 +274,6 @@ fn new_reader(start: StartPosition, ends: &Offsets, entry: Entry) -> Arc<Reader>
         skips: Vec::new(),
         disabled_at: None,
         replay: None,
+        extensions: Default::default(),
     })
 }

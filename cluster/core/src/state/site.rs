@@ -89,7 +89,13 @@ impl State {
     fn put_site(&mut self, spec: &SiteSpec, expected: Option<u64>, entry: Entry) -> Result<Outcome, Refusal> {
         let site = match expected {
             None if self.sites.contains_key(&spec.name) => return Err(SiteRefusal::Exists(spec.name.clone()).into()),
-            None => Site { spec: spec.clone(), version: entry.first_version(), created_at: entry.at, operation: None },
+            None => Site {
+                spec: spec.clone(),
+                version: entry.first_version(),
+                created_at: entry.at,
+                operation: None,
+                extensions: Default::default(),
+            },
             Some(expected) => {
                 let present = self.site(&spec.name)?;
                 expect_version(expected, present.version)?;

@@ -48,6 +48,7 @@ impl State {
             created_at: entry.at,
             started_at: entry.at,
             changed_at: entry.at,
+            extensions: Default::default(),
         };
         self.streams.insert(name, stream);
         Ok(Outcome::StreamCreated(id))

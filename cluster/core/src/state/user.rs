@@ -39,6 +39,7 @@ impl State {
             access_keys: BTreeMap::new(),
             version: entry.first_version(),
             created_at: entry.at,
+            extensions: Default::default(),
         };
         self.users.insert(spec.name.clone(), user);
         Ok(Outcome::Changed(entry.first_version()))

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use ::raft::eraftpb::{Entry, Message, MessageType};
-use causeway_core::command::CURRENT_VERSION;
+use causeway_core::command::{CURRENT_VERSION, Command};
 use causeway_core::ids::{ClusterId, NodeId};
 use causeway_core::outcome::Outcome;
+use causeway_core::rules::Rules;
 use causeway_core::state::State;
+use causeway_core::stream::StreamSpec;
 use causeway_storage::Error as StorageError;
 use proptest::prelude::*;
 
@@ -113,8 +115,9 @@ fn an_entry_larger_than_one_row_is_read_back() {
     let settings = settings(directory.path());
     let mut replica = open(&settings).unwrap();
     let mut command = stream("orders");
-    if let causeway_core::command::Command::CreateStream { spec } = &mut command {
-        spec.tag_expression = "tag || ".repeat(300_000);
+    if let Command::CreateStream { spec } = command {
+        let rules = Rules::of_tags(&"tag || ".repeat(300_000)).into();
+        command = Command::create_stream(StreamSpec { rules, ..spec.into() });
     }
     for (request, command) in [instance("one"), instance("two"), command].into_iter().enumerate() {
         replica.propose(proposal(request.try_into().unwrap(), command).0);

@@ -124,7 +124,7 @@ fn fixture() -> Fixture {
     let fixture = Fixture::with_a_link();
     for (user, role, is_limited) in USERS {
         let streams = is_limited.then(|| NamePattern::new("orders*").unwrap()).into_iter().collect();
-        let spec = UserSpec { name: name(user), role, streams, topics: Vec::new() };
+        let spec = UserSpec { name: name(user), role, streams, topics: Vec::new(), extensions: Default::default() };
         fixture.cluster.apply(Command::put_user(spec, None));
         fixture.cluster.apply(Command::PutUserToken { user: name(user), hash: Some(token_hash(user)) });
     }

@@ -121,7 +121,13 @@ mod tests {
     fn it_never_gives_more_than_its_user_has() {
         let mut replica = Replica::at(NOW);
         assert_eq!(session().identity(&replica.state), None);
-        let spec = UserSpec { name: name("ann"), role: Role::Viewer, streams: Vec::new(), topics: Vec::new() };
+        let spec = UserSpec {
+            name: name("ann"),
+            role: Role::Viewer,
+            streams: Vec::new(),
+            topics: Vec::new(),
+            extensions: Default::default(),
+        };
         replica.apply(Command::put_user(spec, None));
         let token = |text: &str| Command::PutUserToken { user: name("ann"), hash: Some(token_hash(text)) };
         replica.apply(token("of ann"));

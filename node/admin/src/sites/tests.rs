@@ -27,10 +27,16 @@ fn fixture() -> Fixture {
     let found = FoundTopic { topic: "pay".to_owned(), source: end("qingdao"), target: end("hohhot") };
     cluster.apply(Command::FollowTopic { link: cluster.view_now().links[&name("east-pay")].id, found });
     let stages = vec![vec![name("dr")], vec![name("east-pay")]];
-    let spec = SiteSpec { name: name("east"), stages, homes: BTreeMap::new() };
+    let spec = SiteSpec { name: name("east"), stages, homes: BTreeMap::new(), extensions: Default::default() };
     cluster.apply(Command::Site(SiteCommand::Put { spec, expected: None }));
     for (user, streams) in [("ann", Vec::new()), ("bob", vec![NamePattern::new("east*").unwrap()])] {
-        let spec = UserSpec { name: name(user), role: Role::Operator, streams, topics: Vec::new() };
+        let spec = UserSpec {
+            name: name(user),
+            role: Role::Operator,
+            streams,
+            topics: Vec::new(),
+            extensions: Default::default(),
+        };
         cluster.apply(Command::put_user(spec, None));
         cluster.apply(Command::PutUserToken { user: name(user), hash: Some(token_hash(user)) });
     }

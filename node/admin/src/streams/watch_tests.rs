@@ -83,13 +83,15 @@ async fn only_what_was_asked_for_and_may_be_seen_is_reported_and_only_as_long_as
     let fixture = Fixture::with_two_streams();
     let site = site(&fixture);
     let streams = vec!["pay*".to_owned().try_into().unwrap()];
-    let spec = UserSpec { name: name("ann"), role: Role::Viewer, streams, topics: Vec::new() };
+    let spec =
+        UserSpec { name: name("ann"), role: Role::Viewer, streams, topics: Vec::new(), extensions: Default::default() };
     fixture.cluster.apply(Command::put_user(spec, None));
     let token = |text: &str| Command::PutUserToken { user: name("ann"), hash: Some(auth::token_hash(text)) };
     fixture.cluster.apply(token("of ann"));
     let mut of_ann = Watching::begin(&site, "", "of ann").await;
     let topics = vec!["orders".to_owned().try_into().unwrap()];
-    let spec = UserSpec { name: name("bob"), role: Role::Viewer, streams: Vec::new(), topics };
+    let spec =
+        UserSpec { name: name("bob"), role: Role::Viewer, streams: Vec::new(), topics, extensions: Default::default() };
     fixture.cluster.apply(Command::put_user(spec, None));
     fixture.cluster.apply(Command::PutUserToken { user: name("bob"), hash: Some(auth::token_hash("of bob")) });
     let mut of_bob = Watching::begin(&site, "", "of bob").await;

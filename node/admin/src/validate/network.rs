@@ -82,7 +82,15 @@ pub fn network(
     }
     check_limits(&mut faults, *limits);
     let (aliases, address_map, allow, limits) = (aliases.clone(), address_map.clone(), allow.clone(), *limits);
-    faults.end(name.map(|name| NetworkSpec { name, aliases, paths, address_map, allow, limits }))
+    faults.end(name.map(|name| NetworkSpec {
+        name,
+        aliases,
+        paths,
+        address_map,
+        allow,
+        limits,
+        extensions: Default::default(),
+    }))
 }
 
 fn check_limits(faults: &mut Faults, limits: NetworkLimits) {

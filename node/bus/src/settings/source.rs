@@ -50,6 +50,7 @@ impl Checker<'_> {
             description,
             origin,
             annotation,
+            extensions: Default::default(),
         }))
     }
 

@@ -57,7 +57,15 @@ mod tests {
         let (limiters, mut replica) = (Limiters::default(), Replica::with_partitions(0));
         let (aliases, address_map, limits) = ([].into(), [].into(), NetworkLimits::default());
         let (paths, allow) = (vec![PathSpec::default()], Vec::new());
-        let spec = NetworkSpec { name: name("vpc-1"), aliases, paths, address_map, allow, limits };
+        let spec = NetworkSpec {
+            name: name("vpc-1"),
+            aliases,
+            paths,
+            address_map,
+            allow,
+            limits,
+            extensions: Default::default(),
+        };
         replica.apply(Command::PutNetwork { spec: spec.clone(), expected: None });
         let limiter = limiters.of(&spec);
         let other = NetworkLimits { connections_per_host: Some(3), ..limits };

@@ -74,6 +74,7 @@ mod tests {
             address_map: [].into(),
             allow: Vec::new(),
             limits: NetworkLimits::default(),
+            extensions: Default::default(),
         };
         let reveal = |reference: &SecretReference| Ok(Zeroizing::new(format!("that of {reference}")));
         let taken = |spec: &NetworkSpec, region: &str| -> Vec<String> {

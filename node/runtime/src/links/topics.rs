@@ -224,6 +224,7 @@ pub(crate) mod tests {
             failover_rule: None,
             rate_limit: Default::default(),
             sync_settings: Default::default(),
+            extensions: Default::default(),
         }
     }
 

@@ -182,7 +182,7 @@ pub(crate) enum Piece {
 }
 
 /// `Traced` is `Batch` with traces, for owners that requested them.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 enum Head {
     Batch { answered: Answered, bounds: (i64, i64), pieces: Vec<PieceHead>, packing: Packing },
     Bounds(i64, i64),
@@ -194,7 +194,7 @@ enum Head {
 }
 
 /// A traced message: its offset, and the span that the owner continues.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Trace {
     offset: i64,
     trace: [u8; 16],
@@ -202,7 +202,7 @@ struct Trace {
     flags: u8,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 enum PieceHead {
     Records(u32),
     LeftOut { first: i64, last: i64, fingerprint: u64, store_timestamp: i64, filtered: u64, looped: u64, bytes: u64 },

@@ -148,3 +148,9 @@ fn what_does_not_add_up_is_refused() {
     assert!(!writer.has_room(&large));
     assert_eq!((writer.add(&large), writer.bytes()), (Err(Unsendable), 0));
 }
+
+#[test]
+fn requests_and_heads_have_the_released_bytes() {
+    causeway_test_support::golden::check::<Ask>("ask");
+    causeway_test_support::golden::check::<Head>("head");
+}

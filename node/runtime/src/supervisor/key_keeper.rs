@@ -171,6 +171,7 @@ mod tests {
             role: causeway_core::user::Role::Viewer,
             streams: Vec::new(),
             topics: Vec::new(),
+            extensions: Default::default(),
         };
         fixture.apply(Command::put_user(spec, None));
         let put = Command::PutAccessKey { user: name("ann"), id: "a".to_owned(), sealed_secret: late.clone() };

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use causeway_core::command::{Command, Envelope, NewPartition};
-use causeway_core::compat::StreamSpecV1;
 use causeway_core::ids::{Epoch, InstanceIdentity, NodeId};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
-use causeway_core::stream::RunOptions;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use proptest::prelude::*;
 
@@ -32,15 +31,8 @@ pub(crate) fn view() -> State {
         apply(&mut state, index, Command::put_instance(spec, InstanceIdentity(index), None));
     }
     let end = |instance: &str| Endpoint { instance: name(instance), topic: "orders".to_owned() };
-    let spec = StreamSpecV1 {
-        name: name("orders"),
-        source: end("qingdao"),
-        target: end("hohhot"),
-        start: StartPosition::Earliest,
-        tag_expression: "*".to_owned(),
-        run: RunOptions::default(),
-    };
-    apply(&mut state, 3, Command::CreateStream { spec });
+    let spec = StreamSpec::new(name("orders"), end("qingdao"), end("hohhot"), StartPosition::Earliest);
+    apply(&mut state, 3, Command::create_stream(spec));
     state
 }
 

@@ -99,7 +99,13 @@ fn write_pair(certificate: &Path, key: &Path, pair: &Pair) {
 #[actix_rt::test]
 async fn a_user_may_show_a_certificate_in_place_of_a_token() {
     let (fixture, ours, others) = (Fixture::with_two_streams(), Certificates::new(), Certificates::new());
-    let spec = UserSpec { name: name("ann"), role: Role::Viewer, streams: Vec::new(), topics: Vec::new() };
+    let spec = UserSpec {
+        name: name("ann"),
+        role: Role::Viewer,
+        streams: Vec::new(),
+        topics: Vec::new(),
+        extensions: Default::default(),
+    };
     fixture.cluster.apply(Command::put_user(spec, None));
     let node = Subject::new(name("node-1"), [Host::new("localhost").unwrap()]);
     let made = ours.authority.sign(&node, "1d".parse().unwrap(), clock::now()).unwrap();

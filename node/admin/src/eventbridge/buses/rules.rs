@@ -192,7 +192,7 @@ fn arn(view: &State, bus: &Name, rule: &str) -> String {
 }
 
 fn shown(view: &State, rule: &Stored<RuleSpec>) -> Value {
-    let RuleSpec { id, description, pattern, enabled, targets } = &*rule.spec;
+    let RuleSpec { id, description, pattern, enabled, targets, .. } = &*rule.spec;
     json!({
         "EventBusName": id.bus,
         "RuleName": id.name,

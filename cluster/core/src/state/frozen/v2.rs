@@ -1,26 +1,21 @@
 //! State in the form of versions 1 and 2.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 
-use super::instance_v1::InstanceV1;
-use super::state_v4::{PartitionV4, StateV4, StreamV4};
-use crate::checkpoint::Checkpoint;
-use crate::ids::{ClusterId, Epoch, Generation, Incarnation, NodeId, Timestamp};
-use crate::name::Name;
-use crate::node::{MemberRole, Node, Predecessor, ProcessId};
-use crate::partition::{PartitionId, RaisedFault, ResolvedFault};
-use crate::topic::{QueueId, StartPosition};
+use super::StateV4;
+use crate::compat::frozen::Map;
+use crate::compat::identifiers::*;
+use crate::compat::v4::{InstanceV1, PartitionV4, StreamV4};
+use crate::compat::v6::*;
 
 #[derive(Deserialize)]
 pub(crate) struct StateV2 {
     cluster: Option<ClusterId>,
-    nodes: BTreeMap<NodeId, NodeV2>,
-    instances: BTreeMap<Name, InstanceV1>,
-    streams: BTreeMap<Name, StreamV4>,
-    partitions: BTreeMap<PartitionId, PartitionV2>,
-    tokens: BTreeMap<Name, [u8; 32]>,
+    nodes: Map<NodeId, NodeV2>,
+    instances: Map<Name, InstanceV1>,
+    streams: Map<Name, StreamV4>,
+    partitions: Map<PartitionId, PartitionV2>,
+    tokens: Map<Name, [u8; 32]>,
 }
 
 #[derive(Deserialize)]
@@ -48,16 +43,16 @@ struct PartitionV2 {
 
 impl StateV2 {
     /// Converts to the next form. `version` is the one that the snapshot was written with.
-    pub(crate) fn upgraded(self, version: u16) -> StateV4 {
+    pub(super) fn upgraded(self, version: u16) -> StateV4 {
         StateV4 {
             cluster: self.cluster,
-            highest_node: self.nodes.keys().next_back().copied().unwrap_or_default(),
+            highest_node: self.nodes.iter().map(|(id, _)| *id).max().unwrap_or_default(),
             nodes: self.nodes.into_iter().map(|(id, node)| (id, node.upgraded())).collect(),
             instances: self.instances,
             streams: self.streams,
             partitions: self.partitions.into_iter().map(|(id, partition)| (id, partition.upgraded())).collect(),
             tokens: self.tokens,
-            join_tokens: BTreeMap::new(),
+            join_tokens: Map::new(),
             cluster_version: version,
         }
     }
