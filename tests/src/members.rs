@@ -43,23 +43,40 @@ impl Members {
     }
 
     /// The same, with settings of each node by its place and its address for other nodes.
-    pub fn found_each(folder: &Path, regions: &[&str], mut settings: impl FnMut(usize, &str) -> NodeSettings) -> Self {
+    pub fn found_each(folder: &Path, regions: &[&str], settings: impl FnMut(usize, &str) -> NodeSettings) -> Self {
+        let mut members = Self::configured(folder, regions, settings);
+        let config = members.nodes[0].config();
+        succeeded(&members.nodes[0].command(&["cluster", "init", "--config", text(&config)]));
+        members.nodes[0].start_first();
+        members.join_others()
+    }
+
+    /// Starts the first node with the data that are in its folder already, and adds a voter for each further region.
+    pub fn grow(folder: &Path, token: &str, regions: &[&str], settings: &NodeSettings) -> Self {
+        let mut members = Self::configured(folder, regions, |_, _| settings.clone());
+        members.nodes[0].set_token(token);
+        members.start(0);
+        members.wait_whole();
+        members.join_others()
+    }
+
+    fn configured(folder: &Path, regions: &[&str], mut settings: impl FnMut(usize, &str) -> NodeSettings) -> Self {
         let mut nodes = Vec::new();
         for (place, region) in regions.iter().enumerate() {
             let name = name(place);
             nodes.push(Node::member_with(&folder.join(&name), &name, region, |listen| settings(place, listen)));
         }
         let states = vec![ProcessState::Stopped; nodes.len()];
-        let mut members = Self { nodes, states, folder: folder.to_owned() };
-        let config = members.nodes[0].config();
-        succeeded(&members.nodes[0].command(&["cluster", "init", "--config", text(&config)]));
-        members.nodes[0].start_first();
-        members.states[0] = ProcessState::Runs;
-        for place in 1..members.nodes.len() {
-            members.join(place);
+        Self { nodes, states, folder: folder.to_owned() }
+    }
+
+    fn join_others(mut self) -> Self {
+        self.states[0] = ProcessState::Runs;
+        for place in 1..self.nodes.len() {
+            self.join(place);
         }
-        members.wait_whole();
-        members
+        self.wait_whole();
+        self
     }
 
     fn join(&mut self, place: usize) {
@@ -189,6 +206,17 @@ impl Members {
                 .is_some_and(|members| members.iter().any(|member| member.answers && member.leader))
         };
         self.running().into_iter().find(leads)
+    }
+
+    /// Makes a node the leader.
+    pub fn lead(&self, place: usize) {
+        self.wait(&format!("{} to lead", name(place)), |members| {
+            if members.leader() == Some(place) {
+                return Some(());
+            }
+            let _ = members.command(&["transfer-leader", "--to", &name(place)], None);
+            None
+        });
     }
 
     pub fn wait_leader(&self) -> usize {

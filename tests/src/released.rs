@@ -1,12 +1,28 @@
 //! Files that released builds printed and stored. `tests/released/README.md` says how they were made.
 
 use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
 
-use crate::repository::read;
+use crate::members::succeeded;
+use crate::repository::{path, read};
 
 /// A file of a released build.
 pub fn released(name: &str) -> String {
     read(&format!("tests/released/{name}"))
+}
+
+/// A file that each released build has, oldest first.
+pub fn of_each_release(name: &str) -> [String; 2] {
+    [released(name), released(&format!("1be1329/{name}"))]
+}
+
+/// Unpacks the contents of a folder of a released archive.
+pub fn unpack(archive: &str, folder: &str, into: &Path) {
+    std::fs::create_dir_all(into).unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-xzf").arg(path(&format!("tests/released/{archive}"))).arg("-C").arg(into);
+    succeeded(&tar.args(["--no-same-owner", "--strip-components=1", folder]).output().expect("tar is installed"));
 }
 
 /// A series without its value, labels in the order of their names.

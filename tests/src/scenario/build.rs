@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Once, OnceLock};
+use std::sync::Once;
 use std::time::SystemTime;
 
 use crate::product;
@@ -24,20 +24,13 @@ const OTHERS: [&str; 4] = ["Cargo.lock", "Cargo.toml", "rust-toolchain.toml", "d
 pub fn ensure() {
     BUILT.call_once(|| {
         if std::env::var_os("CAUSEWAY_BINARY").is_none() {
-            build("causeway", &[]);
+            build("causeway");
             assert!(product::binary().is_file(), "cargo built no causeway");
         }
     });
 }
 
-/// Builds the product with one more version of the command set, for tests of an upgrade, unless it is up to date.
-/// Returns its path.
-pub fn next() -> PathBuf {
-    static NEXT: OnceLock<PathBuf> = OnceLock::new();
-    NEXT.get_or_init(|| build("causeway-next", &["--features", "causeway/next-commands"])).clone()
-}
-
-fn build(name: &str, features: &[&str]) -> PathBuf {
+fn build(name: &str) {
     let test = std::env::current_exe().unwrap();
     // target/<profile>/deps/<test> or target/<profile>/<program>
     let profile = test
@@ -49,7 +42,7 @@ fn build(name: &str, features: &[&str]) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests live below the root");
     let binary = profile.join(name);
     if is_current(&binary, &sources(root)) {
-        return binary;
+        return;
     }
     let profile = profile.file_name().and_then(|name| name.to_str()).expect("a profile has a name");
     // Features as in earlier builds: for a release, or for `cargo test --workspace`. The latter include the features of
@@ -61,12 +54,11 @@ fn build(name: &str, features: &[&str]) -> PathBuf {
     };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    command.arg("build").args(scope).args(["--bin", name, "--locked", "--quiet", "--profile", profile]).args(features);
+    command.arg("build").args(scope).args(["--bin", name, "--locked", "--quiet", "--profile", profile]);
     command.arg("--target-dir").arg(target).current_dir(root);
     let output = command.output().unwrap_or_else(|error| panic!("cannot start cargo: {error}"));
     assert!(output.status.success(), "the product does not build:\n{}", String::from_utf8_lossy(&output.stderr));
     assert!(binary.is_file(), "cargo built no {}", binary.display());
-    binary
 }
 
 /// Files and folders of the product. Without the sandbox, and without tests, examples and fuzz targets of its crates:
@@ -131,12 +123,9 @@ mod tests {
         let root = folder.path();
         let current = || is_current(&binary, &sources(root));
         assert!(current());
-        for foreign in [
-            "node/sandbox/src/main.rs",
-            "node/rocketmq/tests/new.rs",
-            "tests/src/lib.rs",
-            "node/src/.main.rs",
-        ] {
+        for foreign in
+            ["node/sandbox/src/main.rs", "node/rocketmq/tests/new.rs", "tests/src/lib.rs", "node/src/.main.rs"]
+        {
             write(&root.join(foreign), 300);
             assert!(current(), "{foreign}");
         }

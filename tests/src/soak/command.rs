@@ -15,12 +15,12 @@ use super::masters::MastersPlan;
 use super::promotion::{Arrivals, PromotionPlan, PromotionReport};
 use super::rotation::RotationPlan;
 use super::slave_reads::{ColdReport, SlaveReadsPlan, TakeoverReport};
+use super::upgrade::UpgradePlan;
 use super::{
     api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, links, masters, promotion, rotation,
-    shapes, slave_reads, sql92,
+    shapes, slave_reads, sql92, upgrade,
 };
 use crate::brokers::Version;
-use crate::product;
 use crate::scenario::build;
 
 /// Runs long tests against real Apache brokers. Needs a JDK, and Maven for the first run. Exit code 1 when a test
@@ -75,16 +75,17 @@ enum Soak {
         #[command(flatten)]
         seed: Seed,
     },
-    /// Three nodes are upgraded one after the other while messages are copied
+    /// Three nodes of the last release are upgraded under load, go back, are upgraded again and finish
     Upgrade {
-        /// Binary of the old release; without it, the one under test
+        /// Binary of the last release; without it, that commit is built from the git history
         #[arg(long, value_name = "FILE")]
-        old: Option<PathBuf>,
-        /// Binary of the new release; without it, a build that knows one more command
-        #[arg(long, value_name = "FILE")]
-        new: Option<PathBuf>,
-        #[command(flatten)]
-        seed: Seed,
+        released: Option<PathBuf>,
+        /// Messages a second through each of a stream, a link and a bus
+        #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=10_000), value_name = "N")]
+        rate: u64,
+        /// Limit for copying to stop while a node is replaced
+        #[arg(long, default_value_t = failover::PLANNED.as_secs(), value_name = "N")]
+        stop_seconds: u64,
     },
     /// A slave without the last copies becomes master of the target
     Promotion,
@@ -202,7 +203,7 @@ fn all(seed: Seed) -> Vec<Soak> {
         Soak::Failover { rounds: 2, seed },
         Soak::Crowd,
         Soak::ApiFuzz { minutes: 10, seed },
-        Soak::Upgrade { old: None, new: None, seed },
+        Soak::Upgrade { released: None, rate: 500, stop_seconds: failover::PLANNED.as_secs() },
         Soak::Promotion,
         Soak::SlaveReads,
         Soak::Masters { minutes: 10, seed },
@@ -250,12 +251,15 @@ impl Soak {
                 let run = api_fuzz::run(Duration::from_secs(minutes * 60), seed.seed, progress);
                 Outcome::new(run.failures(), run.markdown(command))
             }
-            Self::Upgrade { old, new, seed } => {
-                let old = old.clone().unwrap_or_else(product::binary);
-                let builds = failover::Builds { old, new: new.clone().unwrap_or_else(build::next) };
-                let plan = FailoverPlan::upgrade(Version::V4_9_7, Version::V5_5_0, builds, seed.seed);
-                let run = failover::run(&plan, progress);
-                Outcome::new(run.failures(), failover::report::upgrade_markdown(&run, command))
+            Self::Upgrade { released, rate, stop_seconds } => {
+                // Nodes run in folders of their own.
+                let absolute = |file: &PathBuf| {
+                    fs::canonicalize(file).unwrap_or_else(|error| panic!("cannot find {}: {error}", file.display()))
+                };
+                let released = released.as_ref().map_or_else(upgrade::build_released, absolute);
+                let plan = UpgradePlan { released, rate: *rate, longest_stop: Duration::from_secs(*stop_seconds) };
+                let run = upgrade::run(&plan, progress);
+                Outcome::new(run.failures(), run.markdown(command))
             }
             Self::Promotion => {
                 let runs: Vec<_> = promotions().map(|plan| promotion::run(plan, progress)).collect();
@@ -308,7 +312,7 @@ impl Soak {
             Self::Failover { rounds, seed } => format!("failover --rounds {rounds} --seed {}", seed.seed),
             Self::Crowd => "crowd".to_owned(),
             Self::ApiFuzz { minutes, seed } => format!("api-fuzz --minutes {minutes} --seed {}", seed.seed),
-            Self::Upgrade { seed, .. } => format!("upgrade --seed {}", seed.seed),
+            Self::Upgrade { rate, stop_seconds, .. } => format!("upgrade --rate {rate} --stop-seconds {stop_seconds}"),
             Self::Promotion => "promotion".to_owned(),
             Self::SlaveReads => "slave-reads".to_owned(),
             Self::Masters { minutes, seed } => format!("masters --minutes {minutes} --seed {}", seed.seed),
@@ -349,7 +353,7 @@ mod tests {
         for line in [
             "failover --rounds 1 --seed 31",
             "api-fuzz --minutes 2 --seed 4",
-            "upgrade --seed 5",
+            "upgrade --rate 50 --stop-seconds 3",
             "masters --minutes 30 --seed 8",
             "rotation --minutes 1",
             "chaos --messages 10 --kills 1 --pauses 2 --cuts 3 --seed 6",

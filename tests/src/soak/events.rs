@@ -6,6 +6,7 @@
 mod sinks;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ use crate::scenario::node::NodeSettings;
 
 /// Events with the same number modulo this one have the same order key.
 const KEYS: u64 = 64;
-const BATCH: u64 = 100;
+pub(super) const BATCH: u64 = 100;
 const END_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A condition on the number of an event.
@@ -62,13 +63,13 @@ impl EventsPlan {
 
 /// What one target received.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Received {
-    matching: usize,
-    missing: usize,
+pub(super) struct Received {
+    pub(super) matching: usize,
+    pub(super) missing: usize,
     /// Events that its rule does not match, or with another id than they were put with.
-    wrong: usize,
-    out_of_order: usize,
-    repeats: usize,
+    pub(super) wrong: usize,
+    pub(super) out_of_order: usize,
+    pub(super) repeats: usize,
 }
 
 #[derive(Debug)]
@@ -97,7 +98,9 @@ pub fn run(plan: &EventsPlan, progress: &mut dyn FnMut(&str)) -> EventsReport {
     let publisher = Publisher::new(node.token());
     let (mut random, mut node_kills, mut kills) = (Random(plan.seed), 0, vec![0; sinks.len()]);
     let put_again = scope(|scope| {
-        let publishing = scope.spawn(|| publish(plan, &publisher, &addresses));
+        let firsts = (0..plan.events).step_by(usize::try_from(BATCH).unwrap());
+        let batches = firsts.map(|first| first..plan.events.min(first + BATCH));
+        let publishing = scope.spawn(|| publish(batches, plan.rate, &publisher, &addresses));
         // Nodes and targets take turns, so that a short run has both.
         while !publishing.is_finished() {
             sleep(Duration::from_millis(1_000 + random.below(3_000)));
@@ -137,9 +140,14 @@ fn busy_node(members: &Members, random: &mut Random) -> usize {
 }
 
 /// Puts each batch until some node confirms it. Returns the number of events that were put again.
-fn publish(plan: &EventsPlan, publisher: &Publisher, nodes: &[String]) -> u64 {
+pub(super) fn publish(
+    batches: impl Iterator<Item = Range<u64>>,
+    rate: u64,
+    publisher: &Publisher,
+    nodes: &[String],
+) -> u64 {
     let (began, mut again, mut turn) = (Instant::now(), 0, 0);
-    for first in (0..plan.events).step_by(usize::try_from(BATCH).unwrap()) {
+    for numbers in batches {
         let event = |number: u64| {
             json!({
                 "id": format!("event-{number}"), "source": format!("shop-{}", number % 4),
@@ -147,22 +155,19 @@ fn publish(plan: &EventsPlan, publisher: &Publisher, nodes: &[String]) -> u64 {
                 "data": { "number": number, "amount": number * 7 % 1_000 },
             })
         };
-        let numbers = first..plan.events.min(first + BATCH);
         let (batch, tried) = (numbers.clone().map(event).collect::<Value>().to_string(), Instant::now());
         while let Err(error) = publisher.put(&nodes[turn % nodes.len()], "soak", &batch) {
             assert!(tried.elapsed() < END_TIMEOUT, "no node takes events: {error}");
-            (turn, again) = (turn + 1, again + numbers.end - first);
+            (turn, again) = (turn + 1, again + numbers.end - numbers.start);
             sleep(Duration::from_millis(50));
         }
-        sleep(
-            (began + Duration::from_millis(numbers.end * 1_000 / plan.rate)).saturating_duration_since(Instant::now()),
-        );
+        sleep((began + Duration::from_millis(numbers.end * 1_000 / rate)).saturating_duration_since(Instant::now()));
     }
     again
 }
 
 /// A status is a moment old, so it has to say the same for some seconds.
-fn wait_until_delivered(members: &Members) {
+pub(super) fn wait_until_delivered(members: &Members) {
     let is_done = |all: &Value| {
         let is_done = |status: &Value| status["state"] == "running" && status["lag_events"] == 0;
         all["items"].as_array().is_some_and(|all| all.iter().all(is_done))
@@ -177,7 +182,7 @@ fn wait_until_delivered(members: &Members) {
 }
 
 /// Each body is the id and the number of an event.
-fn check(bodies: &[String], events: u64, matches: Condition) -> Received {
+pub(super) fn check(bodies: &[String], events: u64, matches: Condition) -> Received {
     let mut received =
         Received { matching: (0..events).filter(|number| matches(*number)).count(), ..Received::default() };
     let (mut seen, mut latest) = (BTreeSet::new(), [0; KEYS as usize]);

@@ -10,7 +10,7 @@ pub mod report;
 pub mod stops;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::brokers::{Cluster, ClusterSettings, MASTERS, Version};
@@ -53,8 +53,6 @@ pub enum Event {
     LoseQuorum,
     /// The node at this place stops and starts again.
     Restart(usize),
-    /// The same, and it starts with the newer build.
-    Upgrade(usize),
     /// A node's partitions move away.
     Drain(usize),
     /// A drained node gets partitions again.
@@ -73,12 +71,9 @@ impl Event {
             }
             // After the quorum is back.
             Self::LoseQuorum => Some(LOST),
-            Self::Restart(_)
-            | Self::Upgrade(_)
-            | Self::Drain(_)
-            | Self::Undrain(_)
-            | Self::TransferLeader
-            | Self::ComeBack => Some(PLANNED),
+            Self::Restart(_) | Self::Drain(_) | Self::Undrain(_) | Self::TransferLeader | Self::ComeBack => {
+                Some(PLANNED)
+            }
             Self::Nothing => None,
         }
     }
@@ -105,16 +100,6 @@ pub struct FailoverPlan {
     pub evens_out: bool,
     /// Chooses the moments of the events, and the node that survives the loss of a quorum.
     pub seed: u64,
-    /// Builds for [`Event::Upgrade`]; without it, all nodes run the build under test.
-    pub builds: Option<Builds>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Builds {
-    /// Binary of the nodes at first.
-    pub old: PathBuf,
-    /// Binary after [`Event::Upgrade`].
-    pub new: PathBuf,
 }
 
 impl FailoverPlan {
@@ -129,18 +114,7 @@ impl FailoverPlan {
             events: vec![Event::KillOwner, Event::PauseOwner, Event::KillLeader],
             evens_out: false,
             seed: 1,
-            builds: None,
         }
-    }
-
-    /// A rolling upgrade of three nodes.
-    pub fn upgrade(source: Version, target: Version, builds: Builds, seed: u64) -> Self {
-        let regions = vec!["target"; 3];
-        let mut events = vec![Event::Nothing];
-        events.extend((0..regions.len()).map(Event::Upgrade));
-        events.push(Event::Nothing);
-        let builds = Some(builds);
-        Self { source, target, regions, rate: 500, events, evens_out: true, seed, builds, ..Self::short() }
     }
 
     /// The long form: all events, `rounds` times.
@@ -166,9 +140,7 @@ pub fn run(plan: &FailoverPlan, progress: &mut dyn FnMut(&str)) -> FailoverRepor
     progress("both clusters run");
     let mut members = TestNodes::new("causeway-failover-");
     let path = members.path();
-    let binary = plan.builds.as_ref().map(|builds| builds.old.clone());
-    let settings = NodeSettings { binary, ..NodeSettings::default() };
-    let nodes = members.members.insert(Members::found(&path.join("nodes"), &plan.regions, &settings));
+    let nodes = members.members.insert(Members::found(&path.join("nodes"), &plan.regions, &NodeSettings::default()));
     progress(&format!("{} nodes are one cluster", nodes.count()));
     let target_of = create_stream(nodes, &source, &target);
     let numbered = Numbered { rate: plan.rate, batch: 4, deadline: 7_200, ..Numbered::new(plan.rate * 7_200) };

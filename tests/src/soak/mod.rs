@@ -2,7 +2,7 @@
 //!
 //! [`fidelity`], [`crash`], [`failover`], [`chaos`], [`promotion`], [`slave_reads`], [`rotation`], [`events`],
 //! [`follow`] and [`sql92`] have a short form in `tests/tests`, for every change. [`crowd`], [`api_fuzz`], [`links`],
-//! [`masters`] and `shapes` have none. [`command`] reads the arguments and writes the reports.
+//! [`masters`], [`upgrade`] and `shapes` have none. [`command`] reads the arguments and writes the reports.
 
 pub mod api_fuzz;
 pub mod chaos;
@@ -21,3 +21,4 @@ pub mod rotation;
 mod shapes;
 pub mod slave_reads;
 pub mod sql92;
+pub mod upgrade;

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use super::{Event, FailoverPlan, LEASE, LOST, PLANNED};
@@ -98,7 +96,6 @@ impl Event {
             Self::PauseLeader => "leader frozen for 8 s".to_owned(),
             Self::LoseQuorum => "all but one killed, one returns".to_owned(),
             Self::Restart(_) => "restart".to_owned(),
-            Self::Upgrade(_) => "upgrade".to_owned(),
             Self::Drain(_) => "drain".to_owned(),
             Self::Undrain(_) => "undrain".to_owned(),
             Self::TransferLeader => "leadership transferred".to_owned(),
@@ -244,7 +241,7 @@ pub fn markdown(runs: &[FailoverReport], command: &str) -> String {
     );
     write!(
         text,
-        "\nLimits: {} for one partition when its owner is lost (the goal is 5 s), {} for planned \
+        "\nLimits: {} for one partition when its owner is lost, {} for planned \
          moves, {} for copies that still arrive after a quorum was lost.\n\n{}",
         seconds(LOST),
         seconds(PLANNED),
@@ -254,27 +251,6 @@ pub fn markdown(runs: &[FailoverReport], command: &str) -> String {
     .unwrap();
     runs.iter().for_each(|run| text.push_str(&section(run)));
     text
-}
-
-/// The report of a rolling upgrade, for the documentation.
-pub fn upgrade_markdown(run: &FailoverReport, command: &str) -> String {
-    let mut text = heading("Rolling upgrade", command, run.failures().is_empty());
-    let version = |binary: &Path| {
-        let output = Command::new(binary).arg("--version").output();
-        let output = output.unwrap_or_else(|error| panic!("cannot start {}: {error}", binary.display()));
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
-    };
-    let builds = run.plan.builds.as_ref().expect("a rolling upgrade has two builds");
-    writeln!(
-        text,
-        "Three nodes of one build ({}) are stopped one after the other and started with another one ({}) while numbered \
-         messages are copied. A *stop* is the longest time for which copies of a partition did not arrive although its source \
-         had more.",
-        version(&builds.old),
-        version(&builds.new)
-    )
-    .unwrap();
-    text + &section(run)
 }
 
 fn section(run: &FailoverReport) -> String {

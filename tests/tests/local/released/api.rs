@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use causeway_tests::released::released;
+use causeway_tests::released::{of_each_release, released};
 use causeway_tests::repository::{assert_none, read};
 
 /// Writer of a value.
@@ -209,8 +209,10 @@ fn document(text: &str) -> Value {
 /// A test of the node keeps today's document like its code.
 #[test]
 fn every_request_and_answer_is_there() {
-    let findings = missing(&document(&released("openapi.json")), &document(&read("docs/openapi.json")));
-    assert_none(&findings, "the HTTP API of the released build");
+    for before in of_each_release("openapi.json") {
+        let findings = missing(&document(&before), &document(&read("docs/openapi.json")));
+        assert_none(&findings, "the HTTP API of the released build");
+    }
 }
 
 /// Each change that breaks a client is found, and one that does not is none.

@@ -8,7 +8,7 @@ use causeway_tests::product;
 use causeway_tests::scenario::build;
 use clap::{Arg, Command, CommandFactory as _, Parser as _};
 
-use causeway_tests::released::released;
+use causeway_tests::released::{of_each_release, released};
 use causeway_tests::repository::{assert_none, path};
 
 /// A command by its path, with hidden aliases.
@@ -40,7 +40,7 @@ fn accepts(command: &Command, line: &str, positionals: &mut impl Iterator<Item =
 fn every_command_and_argument_is_there() {
     let mut program = Arguments::command();
     program.build();
-    let (text, mut missing) = (released("commands.txt"), Vec::new());
+    let (text, mut missing) = (of_each_release("commands.txt").concat(), Vec::new());
     let mut lines = text.lines().peekable();
     while let Some(path) = lines.next() {
         let command = find(&program, path);

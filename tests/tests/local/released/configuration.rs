@@ -2,7 +2,7 @@
 
 use causeway::config::{NodeConfig, parse};
 
-use causeway_tests::released::released;
+use causeway_tests::released::{of_each_release, released};
 use causeway_tests::repository::assert_none;
 
 fn loaded(text: &str, variables: &[(String, String)]) -> NodeConfig {
@@ -47,10 +47,11 @@ fn the_example_is_the_defaults() {
 
 #[test]
 fn a_file_with_every_key_has_the_same_values() {
-    let config = format!("{:#?}", loaded(&released("every_key.toml"), &[]));
-    let before = released("every_key.golden");
-    let missing = beyond(&values(&before), &values(&config));
-    assert_eq!(missing, [""; 0], "values of the released build\n{config}");
+    for (file, before) in of_each_release("every_key.toml").into_iter().zip(of_each_release("every_key.golden")) {
+        let config = format!("{:#?}", loaded(&file, &[]));
+        let missing = beyond(&values(&before), &values(&config));
+        assert_eq!(missing, [""; 0], "values of the released build\n{config}");
+    }
 }
 
 /// Each line is `SECTION.NAME = VALUE | BEFORE | AFTER`: which value of the defaults becomes which one when this key

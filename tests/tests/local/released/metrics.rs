@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use causeway_tests::released::released;
+use causeway_tests::released::of_each_release;
 use causeway_tests::repository::{assert_none, read};
 
 /// Kind and labels of metrics, by name.
@@ -20,13 +20,14 @@ fn described(page: &str) -> Metrics<'_> {
 
 #[test]
 fn every_metric_is_described_with_its_labels() {
-    let (before, now) = (released("telemetry.md"), read("docs/specs/telemetry.md"));
+    let (before, now) = (of_each_release("telemetry.md"), read("docs/specs/telemetry.md"));
     let now = described(&now);
     let is_there = |name: &str, kind: &str, labels: &BTreeSet<&str>| {
         now.get(name).is_some_and(|(other, more)| *other == kind && labels.is_subset(more))
     };
-    let before = described(&before);
-    assert!(before.len() > 50, "{} metrics were read", before.len());
-    let missing = before.iter().filter(|(name, (kind, labels))| !is_there(name, kind, labels));
-    assert_none(&missing.map(|row| format!("{row:?}")).collect::<Vec<_>>(), "metrics of the released build");
+    for before in before.iter().map(|page| described(page)) {
+        assert!(before.len() > 50, "{} metrics were read", before.len());
+        let missing = before.iter().filter(|(name, (kind, labels))| !is_there(name, kind, labels));
+        assert_none(&missing.map(|row| format!("{row:?}")).collect::<Vec<_>>(), "metrics of the released build");
+    }
 }

@@ -1,11 +1,12 @@
-//! Holds that everything commit edc43e9 understood goes on working: commands, configuration, requests, metrics, error
-//! codes, and the data directories that it wrote.
+//! Checks that everything the commits edc43e9 and 1be1329 understood goes on working: commands, configuration,
+//! requests, metrics, error codes, and the data that they wrote.
 //!
-//! `tests/released` holds what that build printed and stored; its README says how. A change that breaks one of these
+//! `tests/released` holds what those builds printed and stored; its README says how. A change that breaks one of these
 //! tests breaks somebody's scripts, dashboards or cluster: keep the old word as an alias.
 
 mod api;
 mod commands;
 mod configuration;
+mod data;
 mod metrics;
 mod pages;
