@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::frozen::{Frozen, Map, frozen};
+use super::frozen::{Frozen, frozen};
 use super::identifiers::*;
 use super::v6::*;
 use crate::{instance, rules, stream};
