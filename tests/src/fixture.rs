@@ -42,6 +42,11 @@ impl Fixture {
         Self::start(source, target, QUEUES)
     }
 
+    /// The same with timers in both clusters.
+    pub fn with_timers(source: Version, target: Version) -> Self {
+        Self::with(ClusterSettings::with_timers(source), ClusterSettings::with_timers(target))
+    }
+
     /// The same with two masters in both clusters. Each has one of the queues.
     pub fn with_masters(source: Version, target: Version) -> Self {
         let [source, target] = [source, target].map(ClusterSettings::several_masters);

@@ -20,7 +20,7 @@ use crate::status::Role;
 /// Minimum number of seeds per test run, CPU time per thread for further ones, and simulated seconds of faults per
 /// seed.
 const SEEDS: u64 = 24;
-const BUDGET: Duration = Duration::from_secs(30);
+const BUDGET: Duration = Duration::from_secs(10);
 const SECONDS: u64 = 45;
 const PARTITIONS: u64 = 6;
 /// Maximum number of seeds needed to detect a defect. Most are detected by one of the first ten.

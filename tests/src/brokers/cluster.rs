@@ -154,6 +154,7 @@ impl Cluster {
 
     /// Starts a proxy of the cluster's version before all of its brokers, with the same access control.
     pub fn start_proxy(&self) -> Proxy {
+        assert!(self.settings().has_timers(), "a proxy pops messages, so its brokers need timers");
         let folder = self.folder.as_ref().expect("a cluster has a folder until it ends").path();
         Proxy::start(&self.shared, &self.name_servers(), folder)
     }

@@ -160,6 +160,7 @@ fn properties(settings: &ClusterSettings, facts: &BrokerFacts<'_>) -> Vec<(Strin
         ("registerNameServerPeriod", "10000".to_owned()),
         // 5.x keeps one core busy from its start until this interval has passed once.
         ("transactionMetricFlushInterval", "200".to_owned()),
+        ("timerWheelEnable", settings.has_timers().to_string()),
         // At this interval, 5.x compares 38 MB of its timer wheel byte by byte, for a second of processor time. After a
         // kill it delivers messages with a delay again that were sent or delivered since.
         ("timerFlushIntervalMs", "60000".to_owned()),

@@ -93,6 +93,10 @@ pub struct ClusterSettings {
     pub shape: Option<Shape>,
     /// Start a proxy as well. The brokers stay reachable without it.
     pub proxied: bool,
+    /// Keep the timer wheel of 5.x, which timers, popping consumers and the deletion of a topic need. A broker walks
+    /// through its 38 MB at the start and for each `GET_BROKER_RUNTIME_INFO`, so tests ask for it. Release builds and
+    /// clusters with a proxy have it by default.
+    pub timers: bool,
     pub acl: Option<Acl>,
     pub tls: Option<TlsSettings>,
     /// Lines for every `broker.conf`. They override those of the harness.
@@ -121,6 +125,7 @@ impl ClusterSettings {
             slaves: Slaves::None,
             shape: None,
             proxied: false,
+            timers: !cfg!(debug_assertions),
             acl: None,
             tls: None,
             broker_properties: Vec::new(),
@@ -131,9 +136,18 @@ impl ClusterSettings {
         }
     }
 
-    /// The same with [`MASTERS`] masters.
+    /// The same as most people run it: with [`MASTERS`] masters, and with timers.
     pub fn several_masters(version: Version) -> Self {
-        Self { brokers: MASTERS as usize, ..Self::new(version) }
+        Self { brokers: MASTERS as usize, ..Self::with_timers(version) }
+    }
+
+    /// One name server and one master with [`ClusterSettings::timers`].
+    pub fn with_timers(version: Version) -> Self {
+        Self { timers: true, ..Self::new(version) }
+    }
+
+    pub(super) fn has_timers(&self) -> bool {
+        self.timers || self.proxied
     }
 
     /// Adds a line to every `broker.conf`.

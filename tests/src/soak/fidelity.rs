@@ -222,7 +222,7 @@ fn start(pairs: &[Pair], progress: &mut dyn FnMut(&str)) -> Suite {
     let mut suite = Suite { node, sources: BTreeMap::new(), targets: BTreeMap::new(), folder: Some(folder) };
     let proxied: BTreeSet<Side> =
         pairs.iter().flat_map(|pair| [pair.source, pair.target]).filter(|side| side.proxied).collect();
-    let settings_of = if proxied.is_empty() { ClusterSettings::several_masters } else { ClusterSettings::new };
+    let settings_of = if proxied.is_empty() { ClusterSettings::several_masters } else { ClusterSettings::with_timers };
     let cluster = |side: Side, role: &str| {
         let ip = if side.ipv6 { IpVersion::V6 } else { IpVersion::V4 };
         Cluster::start(ClusterSettings {

@@ -20,7 +20,7 @@ fn dump_twice(cluster: &Cluster, topic: &str, folder: &Path) -> usize {
 
 fn fidelity_set(version: Version, ip: IpVersion) {
     let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(ClusterSettings { ip, ..ClusterSettings::new(version) });
+    let cluster = Cluster::start(ClusterSettings { ip, ..ClusterSettings::with_timers(version) });
     cluster.admin().create_topic("orders", 8);
     let sent = java::produce_fidelity_set(&cluster.access(), "orders", 1, version.is_five());
     assert_eq!(u64::try_from(dump_twice(&cluster, "orders", folder.path())).unwrap(), sent);
@@ -69,7 +69,7 @@ fn a_promoted_slave_lacks_messages_that_it_never_received() {
 #[test]
 fn a_killed_broker_comes_back_with_its_messages() {
     let folder = tempfile::tempdir().unwrap();
-    let settings = ClusterSettings { name_servers: 2, brokers: 2, ..ClusterSettings::new(Version::V5_3_3) };
+    let settings = ClusterSettings { name_servers: 2, brokers: 2, ..ClusterSettings::with_timers(Version::V5_3_3) };
     let mut cluster = Cluster::start(settings);
     cluster.admin().create_topic("orders", 2);
     let report = java::produce_numbered(&cluster.access(), "orders", &Numbered::new(400));

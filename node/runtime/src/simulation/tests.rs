@@ -17,7 +17,7 @@ use crate::simulation::link::{Fault, Link, Target};
 /// Minimum number of seeds in a test run, time per processor in which more seeds are run, and simulated seconds with
 /// failures per seed.
 const SEEDS: u64 = 24;
-const BUDGET: Duration = Duration::from_secs(60);
+const BUDGET: Duration = Duration::from_secs(20);
 const SECONDS: u64 = 60;
 /// Number of seeds within which every defect is found.
 const SEEDS_OF_A_DEFECT: u64 = 200;

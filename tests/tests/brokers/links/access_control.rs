@@ -16,7 +16,7 @@ const RIGHTS: [(&str, &[&str]); 2] = [("Topic:*", &["Pub", "Sub", "Get"]), ("Gro
 
 /// Two instances with access control, and a node that is a super user of both.
 fn fixture() -> Fixture {
-    let guarded = || ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::new(Version::V5_5_0) };
+    let guarded = || ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::with_timers(Version::V5_5_0) };
     Fixture::with(guarded(), guarded())
 }
 

@@ -50,8 +50,8 @@ fn wait_for(fixture: &Fixture, cluster: &Cluster, wanted: usize) -> BTreeMap<u32
 #[test]
 fn delayed_messages_survive_their_cluster_and_are_delivered_once() {
     // The source is killed and comes back, so it has to store its timers soon.
-    let source = ClusterSettings::new(Version::V5_5_0).property("timerFlushIntervalMs", "10000");
-    let mut fixture = Fixture::with_source(source, Version::V5_5_0);
+    let source = ClusterSettings::with_timers(Version::V5_5_0).property("timerFlushIntervalMs", "10000");
+    let mut fixture = Fixture::with(source, ClusterSettings::with_timers(Version::V5_5_0));
     let plan = fixture.run(&["link", "create", "dr", "--from", "source", "--to", "target", "--delayed", "--dry-run"]);
     assert!(plan.contains("CAUSEWAY_DELAYED_dr_LEVELS") && plan.contains("CAUSEWAY_DELAYED_dr_TIMERS"), "{plan}");
     link(&fixture, &["--delayed"]);
@@ -106,7 +106,7 @@ fn delayed_messages_survive_their_cluster_and_are_delivered_once() {
 
 #[test]
 fn failed_messages_are_retried_at_the_other_cluster() {
-    let mut fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
+    let mut fixture = Fixture::with_timers(Version::V5_5_0, Version::V5_5_0);
     link(&fixture, &["--delayed"]);
     let failing = [("topic", SOURCE), ("group", "billing"), ("property", "number"), ("fails", "7")];
     assert_eq!(java::run("Consume", &fixture.source.access(), &failing).len(), ORDERS - 1);

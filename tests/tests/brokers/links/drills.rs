@@ -68,7 +68,7 @@ fn end_until_gone(fixture: &Fixture) {
 
 #[test]
 fn a_drill_receives_the_messages_of_the_real_group_and_leaves_nothing_behind() {
-    let fixture = Fixture::new(Version::V4_9_7, Version::V5_5_0);
+    let fixture = Fixture::with_timers(Version::V4_9_7, Version::V5_5_0);
     let (source, target) = (fixture.source.access(), fixture.target.access());
     fixture.run(&["link", "create", "dr", "--from", "source", "--to", "target"]);
     java::consume(&source, SOURCE, "billing", "number", Some(70));

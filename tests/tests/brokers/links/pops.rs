@@ -30,7 +30,7 @@ fn wait_kept(fixture: &Fixture, wanted: i64) {
 
 #[test]
 fn the_offset_of_a_popping_group_stays_before_unacknowledged_messages() {
-    let mut fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
+    let mut fixture = Fixture::with_timers(Version::V5_5_0, Version::V5_5_0);
     link(&fixture, &[]);
     let mut consumer = fixture.source.popper(GROUP);
     let held = consumer.pop(SOURCE, 0, Duration::from_secs(300));

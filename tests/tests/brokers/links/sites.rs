@@ -37,7 +37,7 @@ fn is_closed(cluster: &Cluster, topic: &str) -> bool {
 
 #[test]
 fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
-    let mut fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
+    let mut fixture = Fixture::with_timers(Version::V5_5_0, Version::V5_5_0);
     TOPICS[..2].iter().for_each(|topic| fixture.source.admin().create_topic(topic, QUEUES));
     java::consume(&fixture.source.access(), SOURCE, "billing", "number", Some(70));
     let links =

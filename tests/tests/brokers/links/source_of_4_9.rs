@@ -21,7 +21,7 @@ const BATCHES: [(u64, u64, usize); 3] = [(0, 10, 1), (10, 40, 40), (50, 10, 1)];
 
 #[test]
 fn brokers_of_4_9_find_times_and_count_delayed_messages() {
-    let mut fixture = Fixture::new(Version::V4_9_7, Version::V5_5_0);
+    let mut fixture = Fixture::with_timers(Version::V4_9_7, Version::V5_5_0);
     fixture.source.admin().create_topic("batches", 1);
     for (first, messages, batch) in BATCHES {
         let numbered = Numbered { first, batch, ..Numbered::new(messages) };

@@ -26,7 +26,7 @@ struct ProxyFixture {
 
 impl ProxyFixture {
     fn new(version: Version) -> Self {
-        let mut settings = ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::new(version) };
+        let mut settings = ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::with_timers(version) };
         if version == Version::V5_3_3 {
             // A broker of this release that checks its proxy's rights returns no message (Apache's issue 9862). The
             // proxy still checks its clients.
@@ -240,7 +240,7 @@ async fn refusals(fixture: &ProxyFixture) {
 /// ever.
 #[test]
 fn a_broker_that_never_returns_a_message_is_reported() {
-    let settings = ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::new(Version::V5_3_3) };
+    let settings = ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::with_timers(Version::V5_3_3) };
     let fixture = ProxyFixture::start(settings);
     fixture.topic("normal", "NORMAL");
     fixture.cluster.admin().create_group(0, "starving");
@@ -349,7 +349,7 @@ fn messages_pass_a_proxy_of_5_5_0() {
 
 #[test]
 fn a_proxy_is_reached_over_tls_and_a_wrong_port_is_reported() {
-    let settings = ClusterSettings { tls: Some(Default::default()), ..ClusterSettings::new(Version::V5_5_0) };
+    let settings = ClusterSettings { tls: Some(Default::default()), ..ClusterSettings::with_timers(Version::V5_5_0) };
     let cluster = Cluster::start(settings);
     let proxy = cluster.start_proxy();
     let folder = tempfile::tempdir().unwrap();
