@@ -9,7 +9,7 @@ use causeway_tests::scenario::node::{Node, NodeSettings};
 use causeway_tests::servers::PASSWORD;
 use causeway_tests::shop::{Shop, accepting, block, ids, order, trace};
 use causeway_tests::web::{Response, Web};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const BUSES: &str = include_str!("../../../../docs/guides/buses.md");
 
