@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, LazyLock, Mutex};
 
-use tracing::Dispatch;
 use tracing::subscriber::{DefaultGuard, NoSubscriber};
+use tracing::{Dispatch, Level};
 
 /// With a single subscriber, `tracing` asks only the first thread that reaches a log statement if the line is wanted,
 /// and caches the answer for all threads. A thread of another test could then disable the statement for the one that
@@ -27,10 +27,16 @@ impl std::io::Write for Lines {
 
 impl Lines {
     pub fn listen(&self) -> DefaultGuard {
+        self.listen_at(Level::INFO)
+    }
+
+    /// Captures lines of this level and the more severe ones.
+    pub fn listen_at(&self, level: Level) -> DefaultGuard {
         LazyLock::force(&SECOND);
         let lines = self.clone();
         let writer = move || lines.clone();
-        tracing::subscriber::set_default(tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish())
+        let subscriber = tracing_subscriber::fmt().with_max_level(level).with_ansi(false).with_writer(writer);
+        tracing::subscriber::set_default(subscriber.finish())
     }
 
     /// Lines that contain a text.

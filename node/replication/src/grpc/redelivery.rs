@@ -118,15 +118,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_log_says_once_why_a_message_is_not_copied() {
         let lines = Lines::default();
-        let _guard = lines.listen();
+        let _guard = lines.listen_at(tracing::Level::DEBUG);
         let queue = ReceivedQueue::new("orders", 0, Arc::new(ReadAheadBudget::new(0)));
         let returned = Redelivery::new(queue, "orders");
         let post = |message: &str| assert_eq!(returned.post(letter(message), 0).now_or_never(), Some(Ok(KEPT)));
         (0..3).for_each(|_| post("first"));
         let [line] = lines.about("WARN").try_into().unwrap();
-        for said in ["orders", "first", "it is too large"] {
-            assert!(line.contains(said), "{said}: {line}");
-        }
+        assert!(line.contains("orders") && line.contains("first") && !line.contains("it is too large"), "{line}");
+        let [line] = lines.about("it is too large").try_into().unwrap();
+        assert!(line.contains("DEBUG") && line.contains("first"), "{line}");
         (0..100).for_each(|number| post(&number.to_string()));
         assert_eq!(lines.about("WARN").len(), MOST_LINES);
         tokio::time::advance(PERIOD).await;
