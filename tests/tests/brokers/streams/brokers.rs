@@ -20,9 +20,9 @@ const RETRIES: &str = "%RETRY%drill";
 
 #[test]
 fn brokers_go_on_under_other_names_and_a_second_cluster_gets_nothing() {
-    let target = ClusterSettings { announced: Some(ADVERTISED), ..ClusterSettings::new(Version::V5_5_0) };
+    let target = ClusterSettings { announced: Some(ADVERTISED), ..ClusterSettings::with_timers(Version::V5_5_0) };
     let mut fixture = Fixture::with(ClusterSettings::new(Version::V4_9_7), target);
-    let settings = ClusterSettings { name: "second".to_owned(), ..ClusterSettings::new(Version::V5_5_0) };
+    let settings = ClusterSettings { name: "second".to_owned(), ..ClusterSettings::with_timers(Version::V5_5_0) };
     let mut second = Cluster::start(settings);
 
     // The address belongs to the second cluster before the first message is copied. Both brokers have the same name.
