@@ -8,7 +8,8 @@ use crate::request_error::RequestError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PartitionExit {
-    /// The run was asked to stop. The outcome of its last send may be unknown, so the next run reads the tail.
+    /// The run was asked to stop, or began from an outdated checkpoint. The outcome of its last send may be unknown, so
+    /// the next run reads the tail.
     Stopped,
     /// The node's lease has expired or is about to. Nothing more is sent. Earlier sends were answered, or the next run
     /// finds them in the tail.

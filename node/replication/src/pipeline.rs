@@ -240,6 +240,11 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         if cause == Cause::Start && self.job.begins_new_rules() {
             // After a crash, the next run must know from which offset on the new rules apply.
             self.commit_progress().await?;
+            if self.job.progress.committed_rule_version() != Some(self.job.rule_version) {
+                // The last checkpoint of the old rules was committed after this run began, and is ahead: the tail
+                // cannot show messages that they left out. The next run starts there.
+                return Err(PartitionExit::Stopped);
+            }
         }
         self.mark_covered();
         if self.writer.verified_connection() != Some(connection) && self.fills_light_queues == Some(false) {

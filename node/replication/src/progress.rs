@@ -12,15 +12,30 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use causeway_core::checkpoint::Checkpoint;
+use causeway_core::ids::RuleVersion;
 use tokio::sync::{Notify, watch};
 
 #[derive(Debug)]
 pub struct ProgressCell {
     inner: Mutex<Inner>,
-    /// Source and target offsets of the newest committed checkpoint.
-    committed: watch::Sender<Option<(i64, i64)>>,
+    /// Rank of the newest committed checkpoint, which can be the last one of the run before.
+    committed: watch::Sender<Option<Rank>>,
     /// Notified when a run starts to wait for a commit. Shared by the cells of one proposer.
     awaited: Arc<Notify>,
+}
+
+/// Orders checkpoints. At the same offsets, the one with newer rules is the later one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    source_next: i64,
+    target_next: i64,
+    rule_version: RuleVersion,
+}
+
+impl Rank {
+    fn of(&Checkpoint { source_next, target_next, rule_version, .. }: &Checkpoint) -> Self {
+        Self { source_next, target_next, rule_version }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -65,18 +80,23 @@ impl ProgressCell {
         self.lock().newest.clone()
     }
 
-    /// Records that a checkpoint of this run was committed.
+    /// Records that a checkpoint was committed.
     pub fn committed(&self, checkpoint: &Checkpoint) {
-        let place = (checkpoint.source_next, checkpoint.target_next);
-        self.committed.send_modify(|known| *known = (*known).max(Some(place)));
+        let rank = Rank::of(checkpoint);
+        self.committed.send_modify(|known| *known = (*known).max(Some(rank)));
+    }
+
+    /// Version of the rules in the newest checkpoint that was recorded as committed.
+    pub(crate) fn committed_rule_version(&self) -> Option<RuleVersion> {
+        self.committed.borrow().map(|rank| rank.rule_version)
     }
 
     /// Waits until this checkpoint of this run, or a newer one, is committed. Never returns if the partition has a new
     /// owner; the run is about to be stopped then.
     pub async fn wait_committed(&self, checkpoint: &Checkpoint) {
-        let place = (checkpoint.source_next, checkpoint.target_next);
+        let rank = Rank::of(checkpoint);
         let mut committed = self.committed.subscribe();
-        let is_reached = |known: &Option<(i64, i64)>| *known >= Some(place);
+        let is_reached = |known: &Option<Rank>| *known >= Some(rank);
         if !is_reached(&committed.borrow()) {
             self.awaited.notify_one();
         }

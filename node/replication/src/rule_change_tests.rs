@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use causeway_core::checkpoint::Checkpoint;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, ExpectedStream, NewPartition, Progress};
 use causeway_core::ids::{ClusterId, InstanceIdentity, NodeId, RuleVersion, Timestamp};
 use causeway_core::instance::InstanceSpec;
@@ -267,6 +268,58 @@ async fn survive(lives: Vec<(Life, Option<Kept>)>) {
     };
     assert_eq!(Some(copies(&sink)), wanted, "{:?}", seen.2.activations);
     expect_sound(seen, &template, &source, &sink).await;
+}
+
+/// Changes the rules while the last report of the old run is in flight. That run has left out so many messages since
+/// its committed checkpoint.
+async fn change_rules_behind_a_report(left_out: i64) {
+    let (source, sink, template) = (MemoryQueue::default(), MemorySink::default(), a_run());
+    let spec = StreamSpec { rules: Arc::new(rules(0)), ..(*template.spec).clone() };
+    let mut committed = Committed::new(&spec, &template.id);
+    committed.kept.insert(RuleVersion(0), 0);
+    let record = |committed: &mut Committed, checkpoint| {
+        let progress = vec![Progress { partition: committed.partition.clone(), checkpoint }];
+        committed.apply(Command::RecordProgress { node: ME, progress });
+        committed.partition().checkpoint.clone().unwrap()
+    };
+    let old = committed.begin(&template);
+    let waits = tokio::time::timeout(Duration::from_secs(60), run(old.clone(), source.clone(), sink.clone())).await;
+    assert!(waits.is_err(), "{waits:?}");
+    let first = record(&mut committed, old.progress.newest().unwrap());
+
+    source.append_all((0..20).map(numbered));
+    committed.change(0b1_1111);
+    let mut report = Some(Checkpoint { source_next: left_out, ..first });
+    // The second run is the restart by the supervisor.
+    for _ in 0..2 {
+        let new = committed.begin(&template);
+        let (cell, epoch) = (Arc::clone(&new.progress), new.partition.epoch);
+        let keeper = async {
+            for _ in 0..10 {
+                tokio::time::sleep(Duration::from_secs(60)).await;
+                if let Some(checkpoint) = report.take().or_else(|| cell.take_changed()) {
+                    cell.committed(&record(&mut committed, Checkpoint { epoch, ..checkpoint }));
+                }
+            }
+        };
+        tokio::select! {
+            exit = run(new, source.clone(), sink.clone()) => assert_eq!(exit, PartitionExit::Stopped),
+            () = keeper => break,
+        }
+    }
+    let activation = committed.partition().activations.last().unwrap();
+    assert_eq!((activation.version, activation.from), (RuleVersion(1), left_out));
+    assert_eq!(Some(copies(&sink)), committed.wanted(&source));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_of_the_old_rules_at_the_same_offset_does_not_start_the_new_ones() {
+    change_rules_behind_a_report(0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_rules_start_behind_the_messages_that_the_old_ones_left_out() {
+    change_rules_behind_a_report(7).await;
 }
 
 proptest! {

@@ -70,6 +70,12 @@ fn filters_keep_matching_messages_in_order() {
     let printed = fixture.run(&["stream", "update", "by-body", "--pattern", "", "--sql", "amount > 50", "--dry-run"]);
     assert!(printed.contains("source.filter.sql: none becomes \"amount > 50\""), "{printed}");
     fixture.run(&["stream", "update", "by-body", "--pattern", "", "--sql", "amount > 50"]);
+    fixture.node.wait_for(
+        "/v1/streams/by-body/rules",
+        "the new rule in each queue",
+        Duration::from_secs(60),
+        |history| (0..QUEUES as usize).all(|queue| history["partitions"][queue]["activations"][1]["version"] == 1),
+    );
     java::send(&fixture.source.access(), SOURCE, &messages(ORDERS..ORDERS + 40));
     fixture.wait("by-body", ORDERS + 40);
     let printed = fixture.run(&["stream", "replay", "by-body"]);
