@@ -53,7 +53,7 @@ fn matches(pattern: &str, path: &str) -> bool {
 
 /// Fails with all findings.
 #[track_caller]
-pub fn assert_none(findings: &[String], what: &str) {
+pub fn assert_none(findings: Vec<String>, what: &str) {
     assert!(findings.is_empty(), "{what}:\n  {}", findings.join("\n  "));
 }
 

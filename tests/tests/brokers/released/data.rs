@@ -44,7 +44,7 @@ fn check_answers(node: &Node) {
             other.push(format!("{path}\n    was {before}\n    is  {now}"));
         }
     }
-    assert_none(&other, "answers that changed");
+    assert_none(other, "answers that changed");
 }
 
 /// Sends messages that every stream copies.
@@ -103,6 +103,6 @@ fn a_data_directory_opens_and_its_streams_go_on_where_they_stopped() {
         assert_eq!(rewinds, [0, 0], "{stream}");
     }
     let scrape = node.get("/metrics");
-    assert_none(&missing_series(scrape.as_str().unwrap()), "series of the released build");
+    assert_none(missing_series(scrape.as_str().unwrap()), "series of the released build");
     way_back::check(&mut node, folder.path());
 }

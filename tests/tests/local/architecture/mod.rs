@@ -10,7 +10,7 @@ use std::process::Command;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_tests::members::succeeded;
-use causeway_tests::repository::{files, read};
+use causeway_tests::repository::{assert_none, files, read};
 
 const MAXIMUM_LINES: usize = 500;
 const MAXIMUM_COLUMNS: usize = 120;
@@ -90,10 +90,6 @@ const FORBIDDEN_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("node/admin/Cargo.toml", &["raft", "sled"]),
     ("node/Cargo.toml", &["rocketmq-broker", "rocketmq-namesrv", "sled", "raft"]),
 ];
-
-fn assert_none(findings: Vec<String>, rule: &str) {
-    assert!(findings.is_empty(), "{rule}:\n  {}", findings.join("\n  "));
-}
 
 #[test]
 fn no_source_file_is_longer_than_the_limit() {

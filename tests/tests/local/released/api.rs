@@ -211,7 +211,7 @@ fn document(text: &str) -> Value {
 fn every_request_and_answer_is_there() {
     for before in of_each_release("openapi.json") {
         let findings = missing(&document(&before), &document(&read("docs/openapi.json")));
-        assert_none(&findings, "the HTTP API of the released build");
+        assert_none(findings, "the HTTP API of the released build");
     }
 }
 

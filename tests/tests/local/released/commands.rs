@@ -54,7 +54,7 @@ fn every_command_and_argument_is_there() {
             }
         }
     }
-    assert_none(&missing, "the released build accepts these");
+    assert_none(missing, "the released build accepts these");
 }
 
 /// The lines use every option at least once, and each word that an option knows.
@@ -65,7 +65,7 @@ fn every_line_that_was_accepted_is_accepted() {
         Some(format!("{line}: {}", error.to_string().lines().next().unwrap_or_default()))
     };
     let refused: Vec<String> = released("lines.txt").lines().filter_map(refused).collect();
-    assert_none(&refused, "the released build accepts these lines");
+    assert_none(refused, "the released build accepts these lines");
 }
 
 #[test]

@@ -74,5 +74,5 @@ fn each_key_alone_changes_what_it_changed_in_the_file_and_as_a_variable() {
             wrong.push(format!("{line}, but now {changes:?}"));
         }
     }
-    assert_none(&wrong, "keys that meant something else");
+    assert_none(wrong, "keys that meant something else");
 }

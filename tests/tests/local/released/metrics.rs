@@ -28,6 +28,6 @@ fn every_metric_is_described_with_its_labels() {
     for before in before.iter().map(|page| described(page)) {
         assert!(before.len() > 50, "{} metrics were read", before.len());
         let missing = before.iter().filter(|(name, (kind, labels))| !is_there(name, kind, labels));
-        assert_none(&missing.map(|row| format!("{row:?}")).collect::<Vec<_>>(), "metrics of the released build");
+        assert_none(missing.map(|row| format!("{row:?}")).collect::<Vec<_>>(), "metrics of the released build");
     }
 }

@@ -11,7 +11,7 @@ fn every_error_code_is_there_with_its_page() {
     let is_whole = |code: &String| codes.contains(code) && path(&format!("docs/errors/{code}.md")).is_file();
     let missing: Vec<String> =
         of_each_release("codes.txt").concat().lines().map(str::to_owned).filter(|code| !is_whole(code)).collect();
-    assert_none(&missing, "error codes of the released build");
+    assert_none(missing, "error codes of the released build");
 }
 
 /// A test of the node keeps that page like its code.
@@ -25,5 +25,5 @@ fn every_eventbridge_action_is_there() {
         .filter(|action| !is_there(action))
         .map(str::to_owned)
         .collect::<Vec<_>>();
-    assert_none(&missing, "actions of the released build");
+    assert_none(missing, "actions of the released build");
 }
