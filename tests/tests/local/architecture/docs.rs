@@ -111,3 +111,16 @@ fn every_test_named_by_an_invariant_exists() {
     }
     assert_none(names.into_iter().map(str::to_owned).collect(), "tests that do not exist");
 }
+
+/// The crates turn doctests off, because the search for them takes seconds in each.
+#[test]
+fn no_comment_has_an_example_that_would_be_a_doctest() {
+    let has_example = |path: &&String| {
+        let text = read(path);
+        let comments = text.lines().map(str::trim_start).filter(|line| line.starts_with("//"));
+        let fences = comments.filter_map(|line| line.trim_start_matches(['/', '!', ' ']).strip_prefix("```"));
+        fences.step_by(2).any(|language| !["text", "json"].contains(&language))
+    };
+    let found = files().iter().filter(|path| path.ends_with(".rs")).filter(has_example).cloned().collect();
+    assert_none(found, "examples that no test compiles");
+}
