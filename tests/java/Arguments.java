@@ -49,9 +49,14 @@ final class Arguments {
     }
 
     static RPCHook hook() {
-        String accessKey = System.getenv("CAUSEWAY_ACCESS_KEY");
-        String secretKey = System.getenv("CAUSEWAY_SECRET_KEY");
+        String accessKey = secret("CAUSEWAY_ACCESS_KEY");
+        String secretKey = secret("CAUSEWAY_SECRET_KEY");
         return accessKey == null ? null : new AclClientRPCHook(new SessionCredentials(accessKey, secretKey));
+    }
+
+    /** A program in a Resident cannot have an environment of its own, and gets system properties. */
+    private static String secret(String name) {
+        return System.getProperty(name, System.getenv(name));
     }
 
     /** Sets the name servers and a unique client id. */
@@ -71,6 +76,8 @@ final class Arguments {
         producer.setMaxMessageSize(8 << 20);
         producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         producer.setSendMsgTimeout(10_000);
+        // The listener's thread delays a shutdown by up to three seconds.
+        producer.setEnableHeartbeatChannelEventListener(false);
         producer.start();
         return producer;
     }
@@ -80,6 +87,7 @@ final class Arguments {
         DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("CID_RMQ_SYS_CAUSEWAY_DUMP", hook());
         configure(consumer, text("name-server"), instance);
         consumer.setDecodeDecompressBody(false);
+        consumer.setEnableHeartbeatChannelEventListener(false);
         consumer.start();
         return consumer;
     }

@@ -36,7 +36,7 @@ public final class Consume {
                     return ConsumeConcurrentlyStatus.RECONSUME_LATER;
                 }
                 if (consumed.get() >= wanted) {
-                    // It stays uncommitted, because this process ends before the retry.
+                    // It stays uncommitted, because this thread never returns.
                     enough.countDown();
                     sleep();
                 }
@@ -57,7 +57,8 @@ public final class Consume {
         consumer.getDefaultMQPushConsumerImpl().persistConsumerOffset();
         System.out.flush();
         Thread.sleep(500);
-        Runtime.getRuntime().halt(0);
+        consumer.shutdown();
+        Resident.exit(0);
     }
 
     private static DefaultMQPushConsumer start(Arguments arguments, MessageListenerConcurrently listener)
@@ -70,7 +71,7 @@ public final class Consume {
             consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
             consumer.setConsumeThreadMin(1);
             consumer.setConsumeThreadMax(1);
-            consumer.setAwaitTerminationMillisWhenShutdown(5_000);
+            consumer.setEnableHeartbeatChannelEventListener(false);
             consumer.subscribe(arguments.text("topic"), "*");
             consumer.registerMessageListener(listener);
             try {
@@ -91,7 +92,7 @@ public final class Consume {
             try {
                 Thread.sleep(60_000);
             } catch (InterruptedException ignored) {
-                // The process ends.
+                // A return would send the message back.
             }
         }
     }

@@ -54,7 +54,7 @@ public final class Dump {
             .put("messages", total)
             .put("seconds", (System.nanoTime() - started) / 1e9)
             .put("cpu_seconds", Usage.cpuSeconds()));
-        System.exit(0);
+        Resident.exit(0);
     }
 
     private static long queue(DefaultMQPullConsumer consumer, MessageQueue queue, BufferedWriter out) throws Exception {
@@ -141,15 +141,11 @@ public final class Dump {
     }
 
     static <T> T retry(Request<T> request) throws Exception {
-        return retry(request, ATTEMPTS);
-    }
-
-    static <T> T retry(Request<T> request, long attempts) throws Exception {
         for (int attempt = 1; ; attempt++) {
             try {
                 return request.run();
             } catch (MQClientException | RemotingException | MQBrokerException error) {
-                if (attempt >= attempts) {
+                if (attempt >= ATTEMPTS) {
                     throw error;
                 }
                 Thread.sleep(500);

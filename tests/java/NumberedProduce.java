@@ -45,7 +45,7 @@ public final class NumberedProduce {
             complete &= lane.complete;
         }
         producer.shutdown();
-        System.exit(complete ? 0 : 1);
+        Resident.exit(complete ? 0 : 1);
     }
 
     /** The sender of one queue. */

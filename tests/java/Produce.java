@@ -66,7 +66,8 @@ public final class Produce {
         }
         long visible = produce.visible() - before;
         System.out.println(new Json().put("expected", produce.expected).put("visible", visible));
-        System.exit(visible == produce.expected ? 0 : 1);
+        produce.producer.shutdown();
+        Resident.exit(visible == produce.expected ? 0 : 1);
     }
 
     private long visible() throws Exception {

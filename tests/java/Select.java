@@ -50,6 +50,7 @@ public final class Select {
             }
             System.out.println(new Json().put("found", String.join(",", found)));
         }
-        System.exit(0);
+        consumer.shutdown();
+        Resident.exit(0);
     }
 }

@@ -7,6 +7,7 @@ use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use base64::Engine as _;
 use serde::Deserialize;
@@ -14,12 +15,16 @@ use serde_json::Value;
 
 use crate::brokers::{Access, cache, client_jars, once};
 use crate::checker::hex_digest;
+use crate::jvm::Program;
+use crate::jvm::pool::{self, Lease};
 use crate::ports::{Ports, shared_folder};
 use crate::process::Process;
 
-const SOURCES: [(&str, &str); 15] = [
+const SOURCES: [(&str, &str); 17] = [
+    pool::RESIDENT,
     ("Arguments.java", include_str!("../java/Arguments.java")),
     ("Bridge.java", include_str!("../java/Bridge.java")),
+    ("Closed.java", include_str!("../java/Closed.java")),
     ("Consume.java", include_str!("../java/Consume.java")),
     ("Dump.java", include_str!("../java/Dump.java")),
     ("GroupConsume.java", include_str!("../java/GroupConsume.java")),
@@ -34,6 +39,11 @@ const SOURCES: [(&str, &str); 15] = [
     ("Send.java", include_str!("../java/Send.java")),
     ("Usage.java", include_str!("../java/Usage.java")),
 ];
+
+/// Programs that stop their clients and end with `Resident.exit`, so that they can run in the pool of JVMs.
+const POOLED: [&str; 7] = ["Closed", "Consume", "Dump", "NumberedProduce", "Produce", "Select", "Send"];
+
+const POOLED_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Options for a JVM with a small heap.
 pub(crate) const fn small_jvm(compilers: &'static str) -> [&'static str; 5] {
@@ -133,23 +143,19 @@ impl Outgoing {
 
 /// Sends messages in their order.
 pub fn send(access: &Access, topic: &str, messages: &[Outgoing]) {
-    let mut command = program("Send", access);
-    fed(command.args(["--topic", topic]), messages.iter().map(Outgoing::line));
+    run_with_input("Send", access, &[("topic", topic)], messages.iter().map(Outgoing::line).collect());
 }
 
 /// Returns true if a topic has no queue for producers.
 pub fn is_closed(access: &Access, topic: &str) -> bool {
-    let mut command = program("Send", access);
-    let asked = try_feed(command.args(["--topic", topic, "--attempts", "1"]), []);
-    asked.is_err_and(|why| why.contains("Can not find Message Queue for this topic"))
+    run("Closed", access, &[("topic", topic)])[0]["closed"].as_bool().unwrap()
 }
 
 /// Messages that a broker returns for SQL92 expressions: the value of a property of each, by queue and offset. The
 /// broker needs `enablePropertyFilter`.
 pub fn select(access: &Access, topic: &str, property: &str, expressions: &[&str]) -> Vec<Vec<String>> {
-    let mut command = program("Select", access);
     let lines = expressions.iter().map(|expression| format!("{expression}\n"));
-    let report = fed(command.args(["--topic", topic, "--property", property]), lines);
+    let report = run_with_input("Select", access, &[("topic", topic), ("property", property)], lines.collect());
     let values = |line: &Value| line["found"].as_str().unwrap().split(',').map(str::to_owned).collect::<Vec<_>>();
     report.iter().map(|line| values(line).into_iter().filter(|value| !value.is_empty()).collect()).collect()
 }
@@ -173,20 +179,20 @@ pub fn consume(access: &Access, topic: &str, group: &str, property: &str, messag
 
 /// Runs a program with these lines as its input.
 pub(crate) fn fed(command: &mut Command, lines: impl IntoIterator<Item = String>) -> Report {
-    try_feed(command, lines).unwrap_or_else(|why| panic!("{why}"))
-}
-
-fn try_feed(command: &mut Command, lines: impl IntoIterator<Item = String>) -> Result<Report, String> {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = process.stdin.take().unwrap();
     // A program that ends early prints its reason, which is reported below.
     let _ = lines.into_iter().try_for_each(|line| input.write_all(line.as_bytes()));
     drop(input);
     let output = process.wait_with_output().unwrap();
-    if !output.status.success() {
-        return Err(format!("{command:?} failed:\n{}", String::from_utf8_lossy(&output.stderr)));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?} failed with {}:\n{printed}\n{errors}", output.status);
+    report(&printed)
+}
+
+fn report(printed: &str) -> Report {
+    printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
 /// Starts sending numbered messages in the background. The report goes to `log`.
@@ -216,19 +222,25 @@ pub fn bridge(source: &Access, target: &Access, topics: (&str, &str), messages: 
 
 /// Runs a program, which has to succeed.
 pub fn run(name: &str, access: &Access, arguments: &[(&str, &str)]) -> Report {
-    let mut command = program(name, access);
-    for (name, value) in arguments {
-        command.arg(format!("--{name}")).arg(value);
-    }
-    let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("cannot start `java`: {error}"));
-    let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        output.status.success(),
-        "{name} failed with {}:\n{printed}\n{}",
-        output.status,
-        String::from_utf8_lossy(&output.stderr)
-    );
-    printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    run_with_input(name, access, arguments, String::new())
+}
+
+fn run_with_input(name: &str, access: &Access, arguments: &[(&str, &str)], input: String) -> Report {
+    let mut program = client(name, access, &SMALL_JVM);
+    program.arguments.extend(arguments.iter().flat_map(|(name, value)| [format!("--{name}"), (*value).to_owned()]));
+    // The client reads its TLS settings once for the JVM.
+    let Some(pool) = pool::of_this_run().filter(|_| POOLED.contains(&name) && access.tls.is_none()) else {
+        return fed(program.command().envs(credentials(access)), [input]);
+    };
+    program.properties.extend(credentials(access).map(|(name, value)| format!("-D{name}={value}")));
+    let folder = tempfile::tempdir().unwrap();
+    let [input_file, output_file] = ["input", "output"].map(|name| folder.path().join(name));
+    fs::write(&input_file, input).unwrap();
+    let mut lease = Lease::start(&pool, &program, &input_file, &output_file);
+    let has_returned = lease.has_returned(POOLED_TIMEOUT);
+    let printed = fs::read_to_string(output_file).unwrap();
+    assert!(has_returned, "{name} {arguments:?} failed:\n{printed}");
+    report(&printed)
 }
 
 /// Command that runs a program against a cluster. The caller adds its other arguments.
@@ -237,31 +249,39 @@ pub fn program(name: &str, access: &Access) -> Command {
 }
 
 fn command(name: &str, access: &Access, options: &[&str]) -> Command {
-    let jar = programs();
-    let archive = archive(&jar);
-    let mut command = java(options, &jar);
-    if archive.exists() {
-        command.arg(format!("-XX:SharedArchiveFile={}", archive.display()));
-    }
-    if let Some(tls) = &access.tls {
-        command.args(tls.client_options());
-    }
-    if let Some(credentials) = &access.credentials {
-        command.env("CAUSEWAY_ACCESS_KEY", &credentials.access_key);
-        command.env("CAUSEWAY_SECRET_KEY", &credentials.secret_key);
-    }
-    command.arg(name).args(["--name-server", &access.name_server_list()]);
+    let mut command = client(name, access, options).command();
+    command.envs(credentials(access));
     command
 }
 
-/// The caller adds the name of a program, after other options for the JVM.
-fn java(options: &[&str], jar: &Path) -> Command {
-    let home = shared_folder("java");
-    let mut command = Command::new("java");
-    command.args(options).args(["-Xlog:cds*=off", "-Drocketmq.client.logLevel=WARN"]);
-    command.arg(format!("-Duser.home={}", home.display()));
-    command.arg("-cp").arg(format!("{}:{}/*", jar.display(), client_jars().display()));
-    command
+fn credentials(access: &Access) -> impl Iterator<Item = (&str, &String)> {
+    let keys = access.credentials.iter();
+    keys.flat_map(|keys| [("CAUSEWAY_ACCESS_KEY", &keys.access_key), ("CAUSEWAY_SECRET_KEY", &keys.secret_key)])
+}
+
+fn client(name: &str, access: &Access, options: &[&str]) -> Program {
+    let jar = programs();
+    let archive = archive(&jar);
+    let mut program = java(name, options, &jar);
+    if archive.exists() {
+        program.options.push(format!("-XX:SharedArchiveFile={}", archive.display()));
+    }
+    if let Some(tls) = &access.tls {
+        program.options.extend(tls.client_options());
+    }
+    program.arguments = vec!["--name-server".to_owned(), access.name_server_list()];
+    program
+}
+
+fn java(name: &str, options: &[&str], jar: &Path) -> Program {
+    let home = format!("-Duser.home={}", shared_folder("java").display());
+    let options = [options, &["-Xlog:cds*=off", "-Drocketmq.client.logLevel=WARN", &home]].concat();
+    Program {
+        options: options.into_iter().map(str::to_owned).collect(),
+        class_path: format!("{}:{}/*", jar.display(), client_jars().display()),
+        main_class: name.to_owned(),
+        ..Program::default()
+    }
 }
 
 /// Fetches and compiles everything for the programs, for tests that run them without a network.
@@ -283,9 +303,10 @@ fn programs() -> PathBuf {
         // archive, so it gets its name when it is whole.
         let (nothing, archive) = (Ports::reserve(), archive(&jar));
         let new = archive.with_extension("new");
-        let mut command = java(&SMALL_JVM, &jar);
-        command.arg(format!("-XX:ArchiveClassesAtExit={}", new.display())).arg("Send");
-        command.args(["--name-server", &format!("127.0.0.1:{}", nothing.at(0)), "--topic", "none", "--attempts", "1"]);
+        let mut program = java("Closed", &SMALL_JVM, &jar);
+        program.options.push(format!("-XX:ArchiveClassesAtExit={}", new.display()));
+        let mut command = program.command();
+        command.args(["--name-server", &format!("127.0.0.1:{}", nothing.at(0)), "--topic", "none"]);
         if command.stdin(Stdio::null()).output().is_ok_and(|output| output.status.code() == Some(1)) {
             let _ = fs::rename(new, archive);
         }
@@ -308,6 +329,7 @@ pub(crate) fn compiled(name: &str, sources: &[(&str, &str)], jars: &Path) -> Pat
             path
         });
         let output = Command::new("javac")
+            .args(SMALL_JVM.map(|option| format!("-J{option}")))
             .args(["-nowarn", "-encoding", "UTF-8", "-cp"])
             .arg(jars.join("*"))
             .arg("-d")

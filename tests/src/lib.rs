@@ -23,6 +23,7 @@ pub mod guide;
 pub mod host;
 pub mod java;
 pub mod java_sdk;
+pub mod jvm;
 pub mod link;
 pub mod long_line;
 pub mod machine;

@@ -7,6 +7,7 @@ use std::fs::{File, OpenOptions, create_dir_all};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
 const FIRST: u16 = 20_000;
 const BLOCK: u16 = 4;
@@ -16,7 +17,7 @@ const BLOCKS: u16 = 3_000;
 #[derive(Debug)]
 pub struct Ports {
     base: u16,
-    _lock: File,
+    lock: File,
 }
 
 impl Ports {
@@ -30,8 +31,8 @@ impl Ports {
             let path = folder.join(format!("{base}.lock"));
             let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
             let lock = lock.unwrap_or_else(|error| panic!("cannot open {}: {error}", path.display()));
-            if lock.try_lock().is_ok() && free(base) {
-                return Self { base, _lock: lock };
+            if lock.try_lock().is_ok() && !is_held(&lock) && free(base) {
+                return Self { base, lock };
             }
         }
         panic!("no free ports between {FIRST} and {}", FIRST + BLOCK * BLOCKS);
@@ -42,6 +43,16 @@ impl Ports {
         assert!(index < BLOCK, "a block has {BLOCK} ports");
         self.base + index
     }
+
+    /// Keeps the block reserved for the next minute, also after this process. Servers in the pool of JVMs stop after
+    /// their test, and must not reach those of another test meanwhile.
+    pub(crate) fn hold(&self) {
+        self.lock.set_modified(SystemTime::now() + Duration::from_secs(60)).unwrap();
+    }
+}
+
+fn is_held(lock: &File) -> bool {
+    lock.metadata().unwrap().modified().unwrap() > SystemTime::now()
 }
 
 /// Temporary folder that all test processes of this user share. Another user could not write to it.
@@ -68,6 +79,15 @@ mod tests {
         let first = Ports::reserve();
         let second = Ports::reserve();
         assert!(first.at(0).abs_diff(second.at(0)) >= BLOCK);
+    }
+
+    #[test]
+    fn a_held_block_is_not_reserved_again() {
+        let ports = Ports::reserve();
+        let held = ports.at(0);
+        ports.hold();
+        drop(ports);
+        assert_ne!(Ports::reserve().at(0), held);
     }
 
     #[test]

@@ -118,7 +118,7 @@ impl Process {
         tail(&self.log, lines)
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         assert!(self.ended.is_none(), "{} has ended: its process id may belong to another process", self.name);
         let pid = Pid::from_child(&self.child);
         kill_process(pid, signal).unwrap_or_else(|error| panic!("cannot signal {}: {error}", self.name));
@@ -137,12 +137,28 @@ impl Drop for Process {
     }
 }
 
+/// Fields of `/proc/ID/stat` from the third, which is the state; none when there is no such process.
+fn stat(id: u32) -> Vec<String> {
+    let text = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
+    // The name in parentheses may contain spaces.
+    text.rsplit_once(')').map_or("", |(_, after)| after).split_whitespace().map(str::to_owned).collect()
+}
+
+pub(crate) fn is_paused(id: u32) -> bool {
+    stat(id).first().is_some_and(|state| state == "T")
+}
+
+/// True until all threads of a process have ended, and with them its ports and locks.
+pub(crate) fn is_running(id: u32) -> bool {
+    let fields = stat(id);
+    // Field 20 is the number of threads.
+    !fields.is_empty() && (fields[0] != "Z" || fields[17] != "1")
+}
+
 /// Processor seconds of all threads of a process; 0 when there is none.
 pub fn cpu_seconds(id: u32) -> f64 {
-    let text = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
-    // The name in parentheses may contain spaces. Fields 14 and 15 are user and system ticks.
-    let after = text.rsplit_once(')').map_or("", |(_, after)| after);
-    let ticks: u64 = after.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
+    // Fields 14 and 15 are user and system ticks.
+    let ticks: u64 = stat(id).iter().skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
     ticks as f64 / rustix::param::clock_ticks_per_second() as f64
 }
 

@@ -59,7 +59,7 @@ fn environment(wanted: &str) -> PathBuf {
         let requirements = folder.join("requirements.txt");
         fs::write(&requirements, wanted).unwrap();
         finished(Command::new("python3").args(["-m", "venv"]).arg(&folder), PYTHON);
-        let install = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"];
+        let install = ["-m", "pip", "install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r"];
         finished(Command::new(folder.join("bin/python")).args(install).arg(requirements), PYTHON);
     });
     folder

@@ -4,11 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
+
+use super::admin::UPDATE_BROKER_CONFIG;
 use super::class_archive;
 use super::name_server::CLUSTER_INFO;
 use super::remoting::Remote;
 use super::server_files::{self, BrokerFacts, Shared};
-use super::timer_slack::with_timer_slack;
+use super::timer_slack::{slow_down_pollers, with_timer_slack};
+use crate::jvm::Jvm;
 use crate::ports::Ports;
 use crate::process::{Process, tail};
 
@@ -30,7 +34,9 @@ pub struct Broker {
     pub(super) lines: String,
     shared: Arc<Shared>,
     remote: Remote,
-    process: Option<Process>,
+    process: Option<Jvm>,
+    /// [`Broker::starts`] before the current process.
+    earlier_starts: usize,
 }
 
 impl Broker {
@@ -56,6 +62,7 @@ impl Broker {
             shared: shared.clone(),
             remote: remote.clone(),
             process: None,
+            earlier_starts: 0,
         }
     }
 
@@ -94,7 +101,7 @@ impl Broker {
         &self.store
     }
 
-    pub fn process(&self) -> &Process {
+    pub(super) fn process(&self) -> &Jvm {
         self.process.as_ref().unwrap_or_else(|| panic!("{} is not running", self.name))
     }
 
@@ -110,15 +117,15 @@ impl Broker {
 
     /// Kills the process (SIGKILL). Data in the page cache stays.
     pub fn kill9(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill9();
+        if let Some(process) = self.process.take() {
+            process.end(Signal::KILL);
         }
     }
 
     /// Stops the process (SIGTERM) and waits for its end.
     pub fn stop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.terminate(Duration::from_secs(60));
+        if let Some(process) = self.process.take() {
+            process.end(Signal::TERM);
         }
     }
 
@@ -141,12 +148,12 @@ impl Broker {
 
     /// Pauses the process (SIGSTOP).
     pub fn pause(&self) {
-        self.process().pause();
+        self.process().signal(Signal::STOP);
     }
 
     /// Resumes a paused process (SIGCONT).
     pub fn resume(&self) {
-        self.process().resume();
+        self.process().signal(Signal::CONT);
     }
 
     /// Fills the file system that [`ClusterSettings::disk`] gave the broker to 94 %: it refuses messages, and still
@@ -158,8 +165,7 @@ impl Broker {
         let disk = rustix::fs::statvfs(self.seen_store()).unwrap();
         let used = size.saturating_sub(disk.f_bfree * disk.f_frsize);
         let filler = vec![1; usize::try_from((size / 100 * 94).saturating_sub(used)).unwrap()];
-        let log =
-            || std::fs::read_to_string(self.home.join("server.log")).unwrap().matches("so mark disk full").count();
+        let log = || std::fs::read_to_string(self.log()).unwrap().matches("so mark disk full").count();
         let (before, deadline) = (log(), Instant::now() + Duration::from_secs(120));
         std::fs::write(self.filler(), filler).unwrap();
         while log() == before {
@@ -184,17 +190,21 @@ impl Broker {
     }
 
     pub fn has_logged(&self, text: &str) -> bool {
-        String::from_utf8_lossy(&std::fs::read(self.home.join("server.log")).unwrap()).contains(text)
+        String::from_utf8_lossy(&std::fs::read(self.log()).unwrap()).contains(text)
     }
 
     /// The last lines that the broker printed and logged.
     pub fn log_tail(&self, lines: usize) -> String {
-        let printed = tail(&self.home.join("output.log"), lines);
-        format!("{printed}\n{}", tail(&self.home.join("server.log"), lines))
+        tail(&self.log(), lines)
+    }
+
+    fn log(&self) -> PathBuf {
+        self.home.join("output.log")
     }
 
     pub(super) fn launch(&mut self) {
         assert!(self.process.is_none(), "{} is running already", self.name);
+        self.earlier_starts = self.starts();
         let name_servers = self.name_servers.join(";");
         let facts = BrokerFacts {
             name: &self.name,
@@ -205,9 +215,14 @@ impl Broker {
             name_servers: &name_servers,
             lines: &self.lines,
         };
-        let command = server_files::broker(&self.shared, &self.home, &facts);
-        let title = format!("broker {} {}", self.name, self.id);
-        self.process = Some(with_timer_slack(|| Process::start(&title, command, &self.home.join("output.log"))));
+        let program = server_files::broker(&self.shared, &self.home, &facts);
+        self.process = Some(with_timer_slack(|| match self.shared.settings.disk {
+            Some(bytes) => {
+                let command = server_files::on_own_disk(&program.command(), &self.store, bytes);
+                Jvm::Own(Process::start(&self.name, command, &self.log()))
+            }
+            None => Jvm::start(&program, self.shared.pool().as_deref(), &self.log()),
+        }));
     }
 
     /// Waits until the broker answers and every name server lists this address.
@@ -224,13 +239,32 @@ impl Broker {
             let serves =
                 || self.remote.call(&self.address(), RUNTIME_INFO, &[], &[]).is_ok_and(|answer| answer.code == 0);
             if self.name_servers.iter().all(listed) && serves() {
-                return class_archive::write(&self.shared.jars, self.process());
+                slow_down_pollers(self.process().id());
+                return class_archive::write(&self.shared.jars, self.process().id());
             }
             let process = self.process.as_mut().unwrap_or_else(|| panic!("{} was never started", self.name));
-            if process.ended().is_some() || Instant::now() > deadline {
+            if process.has_ended() || Instant::now() > deadline {
                 panic!("broker {} does not start:\n{}", self.name, self.log_tail(60));
             }
+            self.ask_to_register();
             std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Number of starts that the broker has completed.
+    fn starts(&self) -> usize {
+        String::from_utf8_lossy(&std::fs::read(self.log()).unwrap_or_default()).matches("boot success").count()
+    }
+
+    /// 5.x registers only with name servers that it has probed. A quick start ends before the first probe, and the next
+    /// registration is ten seconds later. Setting the broker's permission, even unchanged, makes it register at once.
+    fn ask_to_register(&self) {
+        let settings = &self.shared.settings;
+        if settings.version.is_five() && settings.shape.is_none() && self.starts() > self.earlier_starts {
+            let own = settings.broker_properties.iter().rfind(|(name, _)| name == "brokerPermission");
+            let line = format!("brokerPermission={}", own.map_or("6", |(_, permission)| permission));
+            // After a failure, the broker still registers by itself.
+            let _ = self.remote.call(&self.address(), UPDATE_BROKER_CONFIG, &[], line.as_bytes());
         }
     }
 
@@ -240,5 +274,11 @@ impl Broker {
         self.id = 0;
         self.role = "ASYNC_MASTER";
         self.ports = Ports::reserve();
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.ports.hold();
     }
 }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::fetch::once;
-use crate::process::Process;
 
 /// Options for the JVM of a server with these jars: either to use their archive, or to be able to write it.
 pub(super) fn options(jars: &Path) -> [String; 2] {
@@ -23,18 +22,22 @@ pub(super) fn options(jars: &Path) -> [String; 2] {
     [option, "-Xlog:cds*=off".to_owned()]
 }
 
-/// Lets a server with these jars write their archive, unless there was an attempt before.
-pub(super) fn write(jars: &Path, server: &Process) {
+/// Lets the server with this process id write the archive of its jars, unless there was an attempt before.
+pub(super) fn write(jars: &Path, server: u32) {
     let archive = archive(jars);
     once(archive.parent().expect("an archive lies in a folder"), || {
         // A JVM crashes with half an archive, so it gets its name when it is whole.
         let new = archive.with_extension("new");
         let mut command = Command::new("jcmd");
-        command.arg(server.id().to_string()).args(["VM.cds", "dynamic_dump"]).arg(&new).stdin(Stdio::null());
+        command.arg(server.to_string()).args(["VM.cds", "dynamic_dump"]).arg(&new).stdin(Stdio::null());
         if command.output().is_ok_and(|output| output.status.success()) {
             let _ = fs::rename(new, &archive);
         }
     });
+}
+
+pub(super) fn exists(jars: &Path) -> bool {
+    archive(jars).exists()
 }
 
 fn archive(jars: &Path) -> PathBuf {

@@ -21,6 +21,8 @@ use super::settings::{Access, ClusterSettings, Slaves};
 use super::shape::Shape;
 use super::tls::TlsFiles;
 use super::version::AclGeneration;
+use crate::jvm::pool;
+use crate::process::is_paused;
 
 /// Running name servers and brokers with their own folder. Dropping it ends all processes and removes the folder. After
 /// a panic the folder stays, and the ends of all logs are printed.
@@ -44,7 +46,9 @@ impl Cluster {
         let slaves_must_sign = settings.acl.is_some() && settings.slaves != Slaves::None;
         let can_sign = settings.version.acl_generation() == AclGeneration::Two;
         assert!(can_sign || !slaves_must_sign, "{} has no slaves under access control", settings.version);
-        let folder = tempfile::Builder::new().prefix("causeway-cluster-").tempdir().unwrap();
+        // A pooled broker writes some files after its cluster is dropped. They go with the pool.
+        let parent = pool::of_this_run().unwrap_or_else(std::env::temp_dir);
+        let folder = tempfile::Builder::new().prefix("causeway-cluster-").tempdir_in(parent).unwrap();
         let path = folder.path().to_owned();
         let tls = settings.tls.map(|_| TlsFiles::create(&path.join("tls")));
         let remote = Remote {
@@ -232,9 +236,7 @@ impl Broker {
     /// A paused process ignores SIGTERM, so it is killed.
     fn stop_or_kill(&mut self) {
         if self.is_started() {
-            let state = std::fs::read_to_string(format!("/proc/{}/stat", self.process().id())).unwrap_or_default();
-            let paused = state.rsplit_once(')').is_some_and(|(_, after)| after.trim_start().starts_with('T'));
-            if paused { self.kill9() } else { self.stop() }
+            if is_paused(self.process().id()) { self.kill9() } else { self.stop() }
         }
     }
 }

@@ -81,9 +81,11 @@ pub fn fetch(name: &str, project: &str) -> PathBuf {
     let jars = folder.join("lib");
     once(&folder, || {
         fs::write(folder.join("pom.xml"), project).unwrap();
+        let options = std::env::var("MAVEN_OPTS").unwrap_or_default() + " -XX:TieredStopAtLevel=1";
         let output = Command::new("mvn")
             .args(["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime"])
             .arg(format!("-DoutputDirectory={}", jars.display()))
+            .env("MAVEN_OPTS", options)
             .current_dir(&folder)
             .stdin(Stdio::null())
             .output()

@@ -58,26 +58,35 @@ impl Proxy {
     /// Starts it again after [`Proxy::kill9`], and waits until it serves.
     pub fn restart(&mut self) {
         assert!(self.process.is_none(), "the proxy is running already");
+        // A new JVM on a busy machine can miss the three seconds of the proxy's first request, which ends the proxy.
+        let process = (0..3).find_map(|_| self.try_start());
+        let process = process.unwrap_or_else(|| panic!("the proxy does not start:\n{}", self.log_tail(60)));
+        class_archive::write(&self.jars, process.id());
+        self.process = Some(process);
+    }
+
+    /// Returns `None` if the proxy ends before it serves.
+    fn try_start(&self) -> Option<Process> {
         let log = self.home.join("output.log");
         let started = || fs::read_to_string(&log).unwrap_or_default().matches(STARTED).count();
         let before = started();
-        let command = server_files::proxy(&self.shared, &self.jars, &self.home, &self.configuration());
+        let mut command = server_files::proxy(&self.shared, &self.jars, &self.home, &self.configuration()).command();
+        command.env("ROCKETMQ_HOME", &self.home);
         let mut process = Process::start("proxy", command, &log);
         let deadline = Instant::now() + Duration::from_secs(120);
         while started() == before {
-            if process.ended().is_some() || Instant::now() > deadline {
-                panic!("the proxy does not start:\n{}", self.log_tail(60));
+            if process.ended().is_some() {
+                return None;
             }
+            assert!(Instant::now() < deadline, "the proxy does not start:\n{}", self.log_tail(60));
             std::thread::sleep(Duration::from_millis(50));
         }
-        class_archive::write(&self.jars, &process);
-        self.process = Some(process);
+        Some(process)
     }
 
     /// The last lines that the proxy printed and logged.
     pub fn log_tail(&self, lines: usize) -> String {
-        let printed = tail(&self.home.join("output.log"), lines);
-        format!("{printed}\n{}", tail(&self.home.join("server.log"), lines))
+        tail(&self.home.join("output.log"), lines)
     }
 
     fn configuration(&self) -> PathBuf {

@@ -9,6 +9,7 @@ use super::settings::{Acl, ClusterSettings};
 use super::tls::TlsFiles;
 use super::version::{AclGeneration, Version};
 use crate::java::SERVER_COMPILERS;
+use crate::jvm::{Program, pool};
 
 /// Settings of all servers of a cluster.
 #[derive(Debug)]
@@ -16,6 +17,17 @@ pub(super) struct Shared {
     pub(super) settings: ClusterSettings,
     pub(super) jars: PathBuf,
     pub(super) tls: Option<TlsFiles>,
+}
+
+impl Shared {
+    /// The pool of JVMs, if these servers can run in it. TLS, access control 1.0 and the shapes keep state in their
+    /// JVM, and only a JVM of its own can write the archive of classes.
+    pub(super) fn pool(&self) -> Option<PathBuf> {
+        let settings = &self.settings;
+        let has_old_acl = settings.acl.is_some() && settings.version.acl_generation() == AclGeneration::One;
+        let keeps_state = has_old_acl || settings.tls.is_some() || settings.shape.is_some();
+        pool::of_this_run().filter(|_| !keeps_state && class_archive::exists(&self.jars))
+    }
 }
 
 /// Settings of one broker.
@@ -43,19 +55,21 @@ const JVM: [&str; 8] = [
     "-Dio.netty.tryReflectionSetAccessible=true",
 ];
 
-/// Command that starts a name server with its home in `home`.
-pub(super) fn name_server(shared: &Shared, home: &Path, port: u16) -> Command {
+/// A name server with its home in `home`.
+pub(super) fn name_server(shared: &Shared, home: &Path, port: u16) -> Program {
     let configuration = home.join("namesrv.conf");
     prepare_home(shared.settings.version, home);
     let lines = shared.settings.shape.map(|shape| shape.name_server_lines(home, port)).unwrap_or_default();
     fs::write(&configuration, format!("listenPort={port}\n{lines}")).unwrap();
-    let mut command = java(shared, &shared.jars, home, &["-Xms32m", "-Xmx96m", "-XX:MaxDirectMemorySize=64m"]);
-    command.args(["org.apache.rocketmq.namesrv.NamesrvStartup", "-c"]).arg(configuration);
-    command
+    Program {
+        main_class: "org.apache.rocketmq.namesrv.NamesrvStartup".to_owned(),
+        arguments: vec!["-c".to_owned(), configuration.display().to_string()],
+        ..java(shared, &shared.jars, home, &["-Xms32m", "-Xmx96m", "-XX:MaxDirectMemorySize=64m"])
+    }
 }
 
-/// Command that starts a broker with its home in `home`.
-pub(super) fn broker(shared: &Shared, home: &Path, facts: &BrokerFacts<'_>) -> Command {
+/// A broker with its home in `home`.
+pub(super) fn broker(shared: &Shared, home: &Path, facts: &BrokerFacts<'_>) -> Program {
     prepare_home(shared.settings.version, home);
     let configuration = home.join("broker.conf");
     let mut lines = properties(&shared.settings, facts);
@@ -65,70 +79,71 @@ pub(super) fn broker(shared: &Shared, home: &Path, facts: &BrokerFacts<'_>) -> C
     lines.extend(shared.settings.broker_properties.iter().cloned());
     let text: String = lines.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
     fs::write(&configuration, text + facts.lines).unwrap();
-    let mut command =
-        java(shared, &shared.jars, home, &["-Xms128m", "-Xmx320m", "-Xmn96m", "-XX:MaxDirectMemorySize=512m"]);
-    command.args(["org.apache.rocketmq.broker.BrokerStartup", "-c"]).arg(configuration);
-    match shared.settings.disk {
-        Some(bytes) => on_own_disk(&command, facts.store, bytes),
-        None => command,
+    Program {
+        main_class: "org.apache.rocketmq.broker.BrokerStartup".to_owned(),
+        arguments: vec!["-c".to_owned(), configuration.display().to_string()],
+        ..java(shared, &shared.jars, home, &["-Xms128m", "-Xmx320m", "-Xmn96m", "-XX:MaxDirectMemorySize=512m"])
     }
 }
 
-/// Command that starts a proxy with its home in `home` and its settings in `configuration`.
-pub(super) fn proxy(shared: &Shared, jars: &Path, home: &Path, configuration: &Path) -> Command {
+/// A proxy with its home in `home` and its settings in `configuration`.
+pub(super) fn proxy(shared: &Shared, jars: &Path, home: &Path, configuration: &Path) -> Program {
     prepare_home(shared.settings.version, home);
-    let mut command = java(shared, jars, home, &["-Xms96m", "-Xmx320m", "-XX:MaxDirectMemorySize=256m"]);
-    command.args(["org.apache.rocketmq.proxy.ProxyStartup", "-pm", "cluster", "-pc"]).arg(configuration);
-    command
+    Program {
+        main_class: "org.apache.rocketmq.proxy.ProxyStartup".to_owned(),
+        arguments: ["-pm", "cluster", "-pc", &configuration.display().to_string()].map(str::to_owned).into(),
+        ..java(shared, jars, home, &["-Xms96m", "-Xmx320m", "-XX:MaxDirectMemorySize=256m"])
+    }
 }
 
 /// Runs a command with a file system in memory at `store` that only this process sees. The process keeps its id.
-fn on_own_disk(command: &Command, store: &Path, bytes: u64) -> Command {
+pub(super) fn on_own_disk(command: &Command, store: &Path, bytes: u64) -> Command {
     fs::create_dir_all(store).unwrap();
     let script = r#"mount -t tmpfs -o "size=$0" tmpfs "$1" && shift && exec "$@""#;
     let mut wrapped = Command::new("unshare");
     wrapped.args(["--map-root-user", "--mount", "sh", "-c", script, &bytes.to_string()]).arg(store);
     wrapped.arg(command.get_program()).args(command.get_args());
-    wrapped.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
     wrapped
 }
 
-fn java(shared: &Shared, jars: &Path, home: &Path, memory: &[&str]) -> Command {
-    let mut command = Command::new("java");
-    command.args(memory).args(JVM).args(class_archive::options(jars));
-    command.arg(format!("-Duser.home={}", home.display()));
-    // 5.x unpacks a library of 12 MB there at each start, and leaves it when it is killed.
-    command.arg(format!("-Djava.io.tmpdir={}", home.display()));
-    // 4.9.x finds its logging configuration in conf/; 5.x needs the path.
-    if shared.settings.version.is_five() {
-        command.arg(format!("-Drmq.logback.configurationFile={}", home.join("conf/logback_broker.xml").display()));
-    }
+fn java(shared: &Shared, jars: &Path, home: &Path, memory: &[&str]) -> Program {
+    let mut options: Vec<String> = memory.iter().chain(&JVM).map(|option| (*option).to_owned()).collect();
+    options.extend(class_archive::options(jars));
     match (&shared.tls, shared.settings.tls) {
-        (Some(tls), Some(settings)) => command.args(tls.server_options(settings.require_client_certificate)),
+        (Some(tls), Some(settings)) => options.extend(tls.server_options(settings.require_client_certificate)),
         // By default, a server also accepts TLS with a certificate that it makes at its start, for seconds of CPU time.
-        _ => command.arg("-Dtls.server.mode=disabled"),
-    };
-    command.arg("-cp").arg(jars.join("*")).env("ROCKETMQ_HOME", home);
-    command
+        _ => options.push("-Dtls.server.mode=disabled".to_owned()),
+    }
+    let home = home.display();
+    let properties = vec![
+        format!("-Duser.home={home}"),
+        format!("-Drocketmq.home.dir={home}"),
+        // 5.x unpacks a library of 12 MB there at each start, and leaves it when it is killed.
+        format!("-Djava.io.tmpdir={home}"),
+        // 4.9.x finds its logging configuration in conf/; 5.x needs the path.
+        format!("-Drmq.logback.configurationFile={home}/conf/logback_broker.xml"),
+    ];
+    Program { options, properties, class_path: jars.join("*").display().to_string(), ..Program::default() }
 }
 
-/// One log file per server instead of forty, without the threads that write them.
+/// Makes a server log to its standard output, in place of forty files and the threads that write them.
 fn prepare_home(version: Version, home: &Path) {
     let conf = home.join("conf");
     fs::create_dir_all(&conf).unwrap();
-    let text = format!(
-        r#"<configuration>
-  <appender name="file" class="ch.qos.logback.core.FileAppender">
-    <file>{}</file>
-    <encoder><pattern>%d{{HH:mm:ss.SSS}} %p %c{{0}} %t - %m%n</pattern></encoder>
+    let text = r#"<configuration>
+  <appender name="output" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder><pattern>%d{HH:mm:ss.SSS} %p %c{0} %t - %m%n</pattern></encoder>
   </appender>
   <logger name="RocketmqRemoting" level="WARN"/>
   <logger name="RocketmqWaterMark" level="WARN"/>
-  <root level="INFO"><appender-ref ref="file"/></root>
+  <logger name="RocketmqNamesrvWaterMark" level="WARN"/>
+  <logger name="RocketmqTraffic" level="WARN"/>
+  <logger name="RocketmqProxyWatermark" level="WARN"/>
+  <logger name="RocketmqPop" level="ERROR"/>
+  <root level="INFO"><appender-ref ref="output"/></root>
 </configuration>
-"#,
-        home.join("server.log").display()
-    );
+"#
+    .to_owned();
     let text = if version.is_five() { text.replace("ch.qos", "org.apache.rocketmq.logging.ch.qos") } else { text };
     for name in ["logback_namesrv.xml", "logback_broker.xml"] {
         fs::write(conf.join(name), &text).unwrap();
@@ -160,10 +175,14 @@ fn properties(settings: &ClusterSettings, facts: &BrokerFacts<'_>) -> Vec<(Strin
         ("registerNameServerPeriod", "10000".to_owned()),
         // 5.x keeps one core busy from its start until this interval has passed once.
         ("transactionMetricFlushInterval", "200".to_owned()),
+        // 5.5.0 keeps one core busy once its last transaction is older than this interval. The size makes it record the
+        // end of each transaction at once all the same.
+        ("transactionOpBatchInterval", "86400000".to_owned()),
+        ("transactionOpMsgMaxSize", "1".to_owned()),
         ("timerWheelEnable", settings.has_timers().to_string()),
         // At this interval, 5.x compares 38 MB of its timer wheel byte by byte, for a second of processor time. After a
         // kill it delivers messages with a delay again that were sent or delivered since.
-        ("timerFlushIntervalMs", "60000".to_owned()),
+        ("timerFlushIntervalMs", if cfg!(debug_assertions) { "600000" } else { "60000" }.to_owned()),
         // Each of them polls a hundred times a second; the default is three.
         ("timerPutMessageThreadNum", "1".to_owned()),
     ];

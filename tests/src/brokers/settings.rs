@@ -136,9 +136,9 @@ impl ClusterSettings {
         }
     }
 
-    /// The same as most people run it: with [`MASTERS`] masters, and with timers.
+    /// The same as most people run it: with [`MASTERS`] masters.
     pub fn several_masters(version: Version) -> Self {
-        Self { brokers: MASTERS as usize, ..Self::with_timers(version) }
+        Self { brokers: MASTERS as usize, ..Self::new(version) }
     }
 
     /// One name server and one master with [`ClusterSettings::timers`].

@@ -222,12 +222,13 @@ fn start(pairs: &[Pair], progress: &mut dyn FnMut(&str)) -> Suite {
     let mut suite = Suite { node, sources: BTreeMap::new(), targets: BTreeMap::new(), folder: Some(folder) };
     let proxied: BTreeSet<Side> =
         pairs.iter().flat_map(|pair| [pair.source, pair.target]).filter(|side| side.proxied).collect();
-    let settings_of = if proxied.is_empty() { ClusterSettings::several_masters } else { ClusterSettings::with_timers };
+    let settings_of = if proxied.is_empty() { ClusterSettings::several_masters } else { ClusterSettings::new };
     let cluster = |side: Side, role: &str| {
         let ip = if side.ipv6 { IpVersion::V6 } else { IpVersion::V4 };
         Cluster::start(ClusterSettings {
             name: side.cluster().name(role),
             ip,
+            timers: true,
             proxied: proxied.iter().any(|proxied| proxied.cluster() == side.cluster()),
             acl: (!proxied.is_empty()).then(Acl::default),
             ..settings_of(side.version)

@@ -5,6 +5,7 @@ mod buses;
 mod conformance;
 mod crashes;
 mod harness;
+mod jvm_pool;
 mod links;
 mod proxies;
 mod released;

@@ -56,7 +56,8 @@ impl Regions {
     /// Creates the topics of these applications, and waits until the link copies them.
     pub fn start(node: &Node, kinds: &[Kind]) -> Self {
         let [source, target] = ["source", "target"].map(|name| {
-            let settings = ClusterSettings::several_masters(Version::V5_5_0);
+            let mut settings = ClusterSettings::several_masters(Version::V5_5_0);
+            settings.timers |= kinds.contains(&Kind::Grpc);
             let cluster = Cluster::start(ClusterSettings { name: name.to_owned(), ..settings });
             kinds.iter().for_each(|kind| cluster.admin().create_topic(&kind.name(), QUEUES));
             node.register(name, &cluster.access());

@@ -155,7 +155,11 @@ impl LinkFixture {
     ) -> Self {
         progress(&format!("starting Apache RocketMQ {source} and {target}"));
         let [source, target] = [("source", source), ("target", target)].map(|(name, version)| {
-            Cluster::start(ClusterSettings { name: name.to_owned(), ..ClusterSettings::several_masters(version) })
+            Cluster::start(ClusterSettings {
+                name: name.to_owned(),
+                timers: true,
+                ..ClusterSettings::several_masters(version)
+            })
         });
         progress(&format!("creating {} topics with {} queues", size.topics, size.all_queues()));
         for topic in 0..size.topics {

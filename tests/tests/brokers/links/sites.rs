@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use causeway_tests::brokers::{Cluster, Version};
+use causeway_tests::brokers::{Cluster, ClusterSettings, Version};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java;
 use causeway_tests::members::succeeded;
@@ -37,7 +37,9 @@ fn is_closed(cluster: &Cluster, topic: &str) -> bool {
 
 #[test]
 fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
-    let mut fixture = Fixture::with_timers(Version::V5_5_0, Version::V5_5_0);
+    // The end of a drill deletes a topic at the target.
+    let mut fixture =
+        Fixture::with(ClusterSettings::new(Version::V5_5_0), ClusterSettings::with_timers(Version::V5_5_0));
     TOPICS[..2].iter().for_each(|topic| fixture.source.admin().create_topic(topic, QUEUES));
     java::consume(&fixture.source.access(), SOURCE, "billing", "number", Some(70));
     let links =
@@ -65,7 +67,8 @@ fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
     let issued = fixture.node.post("/v1/users/ann:token", &Value::Null);
     fs::write(&token, issued["token"].as_str().unwrap()).unwrap();
     let save = format!("site switchover east --route-seconds 10 --save-plan {plan} --token-file {}", token.display());
-    assert!(run(&fixture, &save).contains("3 links with 3 topics would move"));
+    let printed = run(&fixture, &save);
+    assert!(printed.contains("3 links with 3 topics would move"), "{printed}");
     run(&fixture, &format!("site apply {plan} --no-wait"));
     run(&fixture, "stream pause orders.orders");
     assert_eq!(states(&fixture.node.get(SITE)), ["moving", "moving", "waiting"]);
