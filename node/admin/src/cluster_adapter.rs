@@ -1,6 +1,5 @@
 //! Implements [`Cluster`] for the Raft group.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_api::status::RaftStatus;
@@ -10,7 +9,6 @@ use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::node::MemberRole;
 use causeway_core::outcome::Outcome;
-use causeway_core::state::State;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use zeroize::Zeroizing;
@@ -21,17 +19,9 @@ use crate::state::{Cluster, Member, NoBackup, NoTransfer, ProposeError};
 const SHARING: Duration = Duration::from_secs(5);
 
 impl Cluster for Group {
-    fn view(&self) -> Arc<State> {
-        Group::view(self)
-    }
-
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Outcome, ProposeError>> {
         let cluster = self.clone();
         async move { Group::propose(&cluster, command).await.map_err(|error| not_done(&cluster, &error)) }.boxed()
-    }
-
-    fn no_majority(&self) -> Option<String> {
-        self.explainer().no_majority()
     }
 
     fn backup(&self, stale: bool) -> BoxFuture<'static, Result<Backup, NoBackup>> {

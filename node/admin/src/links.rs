@@ -1,20 +1,11 @@
 //! `/v1/links`: plans, creates, shows, changes, pauses, resumes and deletes links.
 
-pub(crate) mod buses;
 pub mod divergence;
 pub mod drift;
 pub mod drills;
 pub mod exposure;
-pub(crate) mod failover;
-pub(crate) mod failover_rule;
 pub mod groups;
-mod majority;
-pub mod metrics;
-pub(crate) mod monitor;
-mod names;
-pub(crate) mod objective;
 pub mod operations;
-mod primary;
 pub(crate) mod readiness;
 pub(crate) mod rights;
 pub(crate) mod settings_sync;
@@ -26,22 +17,20 @@ use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
-use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkFigures, LinkPlan, LinkView, PlannedTopic};
-use causeway_api::status::ConditionView;
+use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkPlan, PlannedTopic};
 use causeway_core::command::Command;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link, LinkSpec, Selection};
 use causeway_core::name::Name;
-use causeway_core::node::MemberRole;
 use causeway_core::outcome::Refusal;
-use causeway_core::run_state::{Condition, RunState};
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
+use causeway_dr::links::topics::{look, refused_types, ways};
+use causeway_dr::readiness::majority::undecidable_without;
+use causeway_dr::summary::{shown, shown_with, surveys};
+use causeway_dr::text::counted;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::links::board::Findings;
-use causeway_runtime::links::topics::{look, refused_types, ways};
-use causeway_runtime::status::survey::{StreamSurvey, severity, survey};
 use serde_json::json;
 
 use crate::difference::differences;
@@ -49,10 +38,8 @@ use crate::http::answer::{Answer, Error, check_version, json, required_version, 
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
-use crate::instances::probe::counted;
 use crate::links::topic_rights::with_origin;
 use crate::state::{AdminContext, AppState};
-use crate::streams::status;
 use crate::streams::verification::write_down;
 use crate::validate;
 
@@ -77,10 +64,10 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let query: ListQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    let streams = surveys(&site.context, &view);
+    let streams = surveys(&site.context.dr(), &view);
     let shown = |link: &Link| {
         let own = streams.get(&link.spec.name).map_or(&[][..], Vec::as_slice);
-        shown_with(&site.context, &view, link, own)
+        shown_with(&site.context.dr(), &view, link, own)
     };
     Ok(json(&paging::page_of(view.links.iter(), &query, shown)?))
 }
@@ -93,7 +80,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 pub(crate) fn answer(site: &AppState, who: &Identity, name: &str, status: StatusCode) -> Answer {
     let view = who.view(site.context.cluster.view());
     let link = find(&view, name)?;
-    Ok(versioned(status, link.version, &shown(&site.context, &view, link)))
+    Ok(versioned(status, link.version, &shown(&site.context.dr(), &view, link)))
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
@@ -218,18 +205,6 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
     Ok(plan)
 }
 
-/// Reason why the cluster would lose its majority together with the region of an instance. None if it would not.
-pub(crate) fn undecidable_without(view: &State, instance: &Name) -> Option<String> {
-    let region = &view.instances.get(instance)?.spec.region;
-    let voters = || view.nodes.values().filter(|node| node.role == MemberRole::Voter);
-    let (all, lost) = (voters().count(), voters().filter(|node| node.region == *region).count());
-    let is_majority_left = all.saturating_sub(lost) > all / 2;
-    (!is_majority_left).then(|| {
-        let all = counted(all, "voter");
-        format!("region {region}, where {instance} is, has {lost} of {all}: without it nothing can be decided")
-    })
-}
-
 async fn pause(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     set_desired(&site, &who, &request, &path, DesiredState::Paused).await
 }
@@ -308,112 +283,6 @@ pub(crate) fn find<'a>(view: &'a State, name: &str) -> Result<&'a Link, Error> {
     let missing = || Error::NoSuchPath(format!("link with the name {name:?}"));
     let name = Name::new(name).map_err(|_| missing())?;
     view.links.get(&name).ok_or(Error::Refused(Refusal::NoSuchLink(name)))
-}
-
-fn shown(context: &AdminContext, view: &State, link: &Link) -> LinkView {
-    let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
-    shown_with(context, view, link, &streams)
-}
-
-/// Results of the last search for topics. Does not name streams that the view lacks.
-pub(crate) fn findings(context: &AdminContext, view: &State, link: &Link) -> Findings {
-    let mut findings = context.links.findings(link.id);
-    for why in findings.left_out.values_mut() {
-        if let Some(unnamed) = without_unseen_stream(view, why) {
-            *why = unnamed;
-        }
-    }
-    findings
-}
-
-/// Replaces the stream that a refusal begins with, if the view lacks it.
-fn without_unseen_stream(view: &State, why: &str) -> Option<String> {
-    let (name, rest) = why.strip_prefix("stream ")?.split_once(' ')?;
-    let is_seen = view.streams.contains_key(&Name::long(name).ok()?);
-    (!is_seen).then(|| format!("another stream {rest}"))
-}
-
-pub(crate) fn shown_with(context: &AdminContext, view: &State, link: &Link, streams: &[StreamSurvey<'_>]) -> LinkView {
-    let findings = findings(context, view, link);
-    let condition = condition(link, findings.failure.as_ref(), streams);
-    let worst = worst(link, streams);
-    let (slow, retry_at) = worst.map_or((false, None), |worst| (worst.is_slow(), worst.retry_at()));
-    let condition = ConditionView { slow, retry_at, ..condition.into() };
-    let shown = LinkView::new(link, condition, figures(context, link, streams, clock::now()));
-    let differences = context.links.drift(link.id).map(|drift| drift.len());
-    let rate_limit_now = shown.rate_limit.is_some().then(|| link.rate_limit().at(clock::now()));
-    LinkView { left_out: findings.left_out, gone: findings.gone, differences, rate_limit_now, ..shown }
-}
-
-/// The worst state of the streams that should run. A failed search for topics is added to the reason.
-fn condition(link: &Link, failure: Option<&RequestError>, streams: &[StreamSurvey<'_>]) -> Condition {
-    let plain = |state, why: Option<String>| Condition { state, since: link.changed_at, why, code: None };
-    if link.desired == DesiredState::Paused {
-        return plain(RunState::Paused, None);
-    }
-    let worst = worst(link, streams);
-    let blocked =
-        failure.map(|RequestError { code, why }| (Some(*code), format!("this node cannot look for topics: {why}")));
-    match (worst, blocked) {
-        (None, Some((code, why))) => Condition { code, ..plain(RunState::Blocked, Some(why)) },
-        (None, None) if streams.is_empty() => plain(RunState::Ready, Some("no topic was found yet".to_owned())),
-        (None, None) => plain(RunState::Paused, Some("all of its streams are paused".to_owned())),
-        (Some(worst), blocked) => {
-            let named = worst.condition.why.as_ref().map(|why| format!("{}: {why}", worst.committed.spec.name));
-            let whys: Vec<String> = named.into_iter().chain(blocked.map(|(_, why)| why)).collect();
-            Condition { why: (!whys.is_empty()).then(|| whys.join("; ")), ..worst.condition.clone() }
-        }
-    }
-}
-
-/// The running stream in the worst state; none if the link is paused.
-fn worst<'a>(link: &Link, streams: &'a [StreamSurvey<'a>]) -> Option<&'a StreamSurvey<'a>> {
-    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
-    active.filter(|_| link.desired != DesiredState::Paused).max_by_key(|stream| severity(stream.condition.state))
-}
-
-/// Status of the streams of all links. Reading it at once avoids copying all metrics for every link.
-pub(crate) fn surveys<'a>(context: &AdminContext, view: &'a State) -> BTreeMap<Name, Vec<StreamSurvey<'a>>> {
-    by_link(survey(view, &context.board))
-}
-
-/// Groups streams by their link.
-pub(crate) fn by_link(streams: Vec<StreamSurvey<'_>>) -> BTreeMap<Name, Vec<StreamSurvey<'_>>> {
-    let mut by_link: BTreeMap<Name, Vec<StreamSurvey<'_>>> = BTreeMap::new();
-    for stream in streams {
-        if let Some(member) = &stream.committed.link {
-            by_link.entry(member.link.clone()).or_default().push(stream);
-        }
-    }
-    by_link
-}
-
-/// Summarises the metrics of a link. Lag and RPO cover only streams from the primary: copies to the instance that
-/// accepts producers can be late, but no data is at risk.
-pub(crate) fn figures(
-    context: &AdminContext,
-    link: &Link,
-    streams: &[StreamSurvey<'_>],
-    now: Timestamp,
-) -> LinkFigures {
-    let mut figures = LinkFigures { streams: streams.len(), ..LinkFigures::default() };
-    for stream in streams {
-        let count = figures.stream_states.entry(stream.condition.state).or_default();
-        *count = usize::saturating_add(*count, 1);
-        figures.partitions = figures.partitions.saturating_add(stream.partitions.len());
-    }
-    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
-    let protects = |stream: &&StreamSurvey<'_>| {
-        link.spec.direction == Direction::TwoWay || stream.committed.spec.source.instance == link.primary
-    };
-    let active: Vec<_> = active.filter(protects).map(|stream| status::figures(context, stream, now)).collect();
-    if !active.is_empty() {
-        let mut lags = active.iter().map(|figures| figures.lag_messages);
-        figures.lag_messages = lags.try_fold(0_u64, |sum, lag| Some(sum.saturating_add(lag?)));
-        figures.rpo_seconds = status::worst_rpo(active.iter());
-        figures.copied_messages_per_second = status::total_rate(active.iter());
-    }
-    figures
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use causeway_api::status::{RaftStatus, StatusQuery, StreamStatus};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_dr::summary;
 use causeway_replication::clock;
 use causeway_runtime::status::survey::survey;
 use causeway_texts::Language;
@@ -24,7 +25,6 @@ use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::{language, reasons, routing};
-use crate::links;
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Row, Survey};
 use crate::state::shared_status::{STREAMS_A_SECOND, revision};
@@ -131,9 +131,9 @@ fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
         Row { text: text.to_lowercase(), link: stream.link.as_ref().map(|member| member.link.clone()), status }
     };
     let rows: Vec<Row> = statuses.into_iter().zip(view.streams.values()).map(row).collect();
-    let by_link = links::by_link(surveys);
+    let by_link = summary::by_link(surveys);
     let shown = |link: &causeway_core::link::Link| {
-        links::shown_with(context, &view, link, by_link.get(&link.spec.name).map_or(&[][..], Vec::as_slice))
+        summary::shown_with(&context.dr(), &view, link, by_link.get(&link.spec.name).map_or(&[][..], Vec::as_slice))
     };
     let links = view.links.values().map(shown).collect();
     drop(by_link);

@@ -159,18 +159,6 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
                 let site = site.clone();
                 move || keep_looking(site.clone())
             });
-            tasks.keep(table::LINK_MONITOR, {
-                let site = site.clone();
-                move || links::monitor::keep_checking(site.clone())
-            });
-            tasks.keep(table::FAILOVER_RULES, {
-                let site = site.clone();
-                move || links::failover_rule::keep_watching(site.clone())
-            });
-            tasks.keep(table::SETTINGS_SYNC, {
-                let site = site.clone();
-                move || links::settings_sync::keep_syncing(site.clone())
-            });
             let factory = move || {
                 App::new()
                     .configure(|config| routes(config, &site))

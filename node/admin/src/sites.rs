@@ -5,7 +5,6 @@
 mod decisions;
 mod operations;
 mod plans;
-mod preview;
 mod readiness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +21,7 @@ use causeway_core::name::Name;
 use causeway_core::outcome::{Refusal, SiteRefusal, SwitchRefusal};
 use causeway_core::site::{LinkMove, MoveState, Side, Site, SiteCommand, SiteOperation, SiteSpec};
 use causeway_core::state::State;
+use causeway_dr::sites::links_of;
 use serde_json::json;
 
 use crate::difference::differences;
@@ -198,11 +198,6 @@ fn find_to_operate<'a>(
     links_of(view, site).try_for_each(|(_, link)| expect_rights(who, &link.spec))?;
     check_version(request, site.version)?;
     Ok(site)
-}
-
-/// Links of a site with their stages.
-fn links_of<'a>(view: &'a State, site: &'a Site) -> impl Iterator<Item = (u32, &'a Link)> {
-    site.spec.links().filter_map(|(stage, name)| Some((stage, view.links.get(name)?)))
 }
 
 /// Parses a comma-separated list of links of a site.

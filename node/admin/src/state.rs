@@ -2,33 +2,34 @@
 //!
 //! Tests implement [`Cluster`] with the state machine alone.
 
+pub mod committers;
 pub(crate) mod event_nonces;
 pub(crate) mod exposures;
 pub mod history;
 pub(crate) mod looks;
-pub mod monitor;
 pub(crate) mod nonces;
 pub(crate) mod shared_status;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use actix_web::HttpRequest;
 use causeway_api::status::RaftStatus;
 use causeway_bus::Buses;
 use causeway_cluster::Backup;
 use causeway_core::audit::Request;
-use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
+use causeway_core::ids::{NodeId, StreamId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::node::MemberRole;
 use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
+use causeway_dr::context::{Context, Membership};
+use causeway_dr::links::board::LinkBoard;
 use causeway_runtime::connections::ClientPool;
-use causeway_runtime::links::board::LinkBoard;
 use causeway_runtime::secrets::SecretStore;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeBoard;
@@ -45,26 +46,19 @@ use crate::settings::ConsoleSettings;
 use crate::state::exposures::Exposures;
 use crate::state::history::History;
 use crate::state::looks::Snapshots;
-use crate::state::monitor::LinkMonitor;
 use crate::state::nonces::Nonces;
 
 /// The parked message that was tried last, by stream. The next replay continues behind it.
 pub(crate) type LastTried = BTreeMap<StreamId, (PartitionId, i64)>;
 
 /// Reads and changes the committed state.
-pub trait Cluster: Send + Sync {
-    /// The state as applied by this node.
-    fn view(&self) -> Arc<State>;
-
-    /// Proposes a command. The future completes once the command is applied on this node, so that [`Self::view`]
+pub trait Cluster: Membership {
+    /// Proposes a command. The future completes once the command is applied on this node, so that the view
     /// includes it.
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Outcome, ProposeError>>;
 
     /// Raft status as known by this node. The caller fills in `nodes` from the state.
     fn raft(&self) -> RaftStatus;
-
-    /// Reason why no change can be committed until nodes return or an operator acts.
-    fn no_majority(&self) -> Option<String>;
 
     /// The complete committed state as a backup file. With `stale`, the state applied by this node, without contacting
     /// other nodes.
@@ -160,8 +154,6 @@ pub struct AdminContext {
     pub cluster: Arc<dyn Cluster>,
     /// Findings at the instances of links.
     pub links: Arc<LinkBoard>,
-    /// Readiness of links, for their metrics.
-    pub monitor: Arc<LinkMonitor>,
     pub instances: Arc<ClientPool>,
     pub buses: Arc<Buses>,
     /// Status of partitions.
@@ -177,6 +169,21 @@ pub struct AdminContext {
     pub metrics: Arc<dyn Fn(ScrapeOptions) -> String + Send + Sync>,
 }
 
+impl AdminContext {
+    /// Dependencies of disaster recovery.
+    #[must_use]
+    pub fn dr(&self) -> Context {
+        Context {
+            cluster: self.cluster.clone(),
+            links: Arc::clone(&self.links),
+            instances: Arc::clone(&self.instances),
+            board: Arc::clone(&self.board),
+            rates: Arc::clone(&self.rates),
+            nodes: Arc::clone(&self.nodes),
+        }
+    }
+}
+
 /// The dependencies and the API's own state, shared by all workers.
 pub(super) struct AppState {
     pub(super) context: AdminContext,
@@ -188,8 +195,6 @@ pub(super) struct AppState {
     pub(super) large_bodies: tokio::sync::Semaphore,
     pub(super) history: Mutex<History>,
     pub(super) exposures: Mutex<Exposures>,
-    /// Reason why a link whose primary is silent does not fail over by its rule.
-    pub(super) rule_obstacles: Mutex<BTreeMap<LinkId, String>>,
     /// Snapshots for clients of `/v1/watch`.
     pub(super) looks: Arc<Snapshots>,
     /// Limits the number of concurrent tests and plans that connect to instances.
@@ -199,9 +204,6 @@ pub(super) struct AppState {
     /// Held during a replay, because two concurrent ones would copy the same messages twice.
     pub(super) replays: tokio::sync::Mutex<LastTried>,
 }
-
-/// Timeout for committing a change.
-const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Number of concurrent tests and plans that connect to instances. Further ones are rejected and can be retried.
 const MAXIMUM_PROBES: usize = 4;
@@ -218,7 +220,7 @@ impl AppState {
             large_bodies: tokio::sync::Semaphore::new(MAXIMUM_LARGE_BODIES),
             history: Mutex::default(),
             exposures: Mutex::default(),
-            rule_obstacles: Mutex::default(),
+
             looks: Arc::default(),
             probes: tokio::sync::Semaphore::new(MAXIMUM_PROBES),
             sign_ons: tokio::sync::Semaphore::new(MAXIMUM_SIGN_ONS),
@@ -263,28 +265,13 @@ impl AppState {
     }
 
     async fn agree(&self, who: &Identity, command: Command, request: Request) -> Result<Outcome, Error> {
-        self.check_version(command.since())?;
-        // While the cluster's version has no audit records in the state, the only record is this node's log.
-        let command = if self.context.cluster.view().cluster_version < AUDITED_SINCE {
-            command
-        } else {
-            self.gate.note_change(who, request.text_bytes(), Instant::now());
-            Command::Audited { request, command: Box::new(command) }
-        };
-        let proposed = tokio::time::timeout(AGREEMENT_TIMEOUT, self.context.cluster.propose(command)).await;
-        match proposed {
-            Ok(Ok(Outcome::Refused(refusal))) => Err(Error::Refused(refusal)),
-            Ok(Ok(outcome)) => Ok(outcome),
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(Error::Unavailable {
-                why: format!(
-                    "the change was not committed within {} s; it may still be: look before asking again",
-                    AGREEMENT_TIMEOUT.as_secs()
-                ),
-                leader: None,
-                nothing_done: false,
-            }),
-        }
+        self.gate.note_change(who, request.text_bytes(), Instant::now());
+        committers::agree(&*self.context.cluster, command, request).await
+    }
+
+    /// Commits the changes of a request in the name of its user.
+    pub(super) fn acting<'a>(&'a self, who: &'a Identity) -> committers::Acting<'a> {
+        committers::Acting { app: self, who }
     }
 
     /// Reserves one of the [`MAXIMUM_PROBES`] slots for connecting to instances.

@@ -2,7 +2,7 @@
 //! context.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,6 +20,7 @@ use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
+use causeway_dr::context::Membership;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::connections::settings::ConnectionSettings;
 use causeway_runtime::proposer::Proposer;
@@ -33,12 +34,12 @@ use serde_json::json;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-pub use causeway_test_support::two_streams::{NOW, Replica, name, orders, partition, partition_at, two_streams};
-
 use crate::http::auth::token_hash;
 use crate::settings::ConsoleSettings;
 use crate::state::{AdminContext, Cluster, Member, NoBackup, NoTransfer, NodeIdentity, ProposeError};
 use crate::validate;
+
+pub use causeway_test_support::two_streams::{NOW, Replica, name, orders, partition, partition_at, two_streams};
 
 /// Token accepted by the fixture.
 pub const TOKEN: &str = "cwy_test";
@@ -75,11 +76,21 @@ pub struct FakeCluster {
     pub removed: Mutex<Option<String>>,
 }
 
-impl Cluster for FakeCluster {
+impl Membership for FakeCluster {
     fn view(&self) -> Arc<State> {
         Arc::clone(&self.changed.borrow())
     }
 
+    fn no_majority(&self) -> Option<String> {
+        self.down.lock().unwrap().as_ref().filter(|error| error.leader.is_none()).map(|error| error.why.clone())
+    }
+
+    fn unreachable(&self) -> BTreeSet<NodeId> {
+        self.members().iter().filter(|member| member.is_unreachable()).map(|member| member.node).collect()
+    }
+}
+
+impl Cluster for FakeCluster {
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Outcome, ProposeError>> {
         let down = self.down.lock().unwrap().clone();
         let answer = match down {
@@ -93,10 +104,6 @@ impl Cluster for FakeCluster {
         let removed = self.removed.lock().unwrap().clone();
         let (role, leader) = ("leader".to_owned(), removed.is_none().then_some(NodeId(1)));
         RaftStatus { role, leader, term: 1, applied_index: 8, apply_lag_entries: 0, nodes: 0, removed }
-    }
-
-    fn no_majority(&self) -> Option<String> {
-        self.down.lock().unwrap().as_ref().filter(|error| error.leader.is_none()).map(|error| error.why.clone())
     }
 
     fn backup(&self, stale: bool) -> BoxFuture<'static, Result<Backup, NoBackup>> {
@@ -134,7 +141,7 @@ impl Proposer for FakeProposer {
     }
 
     fn view(&self) -> Arc<State> {
-        Cluster::view(&*self.0)
+        Membership::view(&*self.0)
     }
 
     fn watch(&self) -> watch::Receiver<Arc<State>> {
@@ -206,7 +213,7 @@ impl Fixture {
             },
             cluster: cluster.clone(),
             links: Arc::default(),
-            monitor: Arc::default(),
+
             buses: Arc::new(Buses::new(view, Arc::clone(&instances), Arc::clone(&secrets))),
             instances,
             board: Arc::new(StatusBoard::default()),

@@ -6,7 +6,7 @@ use causeway_core::link::{Direction, GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
 use causeway_core::state::State;
-use causeway_runtime::links::group_names::is_kept;
+use causeway_runtime::group_names::is_kept;
 
 /// Producers that get no route for their topic ask for this one, and send to its brokers whatever the permission of
 /// their topic is there.

@@ -13,6 +13,7 @@ pub mod delivered_log;
 pub mod grpc;
 pub mod known_brokers;
 pub mod limiters;
+pub mod masters;
 mod network;
 pub mod refusals;
 pub mod settings;

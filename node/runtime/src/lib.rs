@@ -1,13 +1,15 @@
 //! Background services of a Causeway node.
 //!
 //! Reading order: [`tasks`] (background tasks), [`supervisor`] (runs partitions), [`connections`] (clients of
-//! instances), [`relay`] (reading across regions), [`links`] (syncs all topics of an instance, and the offsets of its
-//! consumers), [`queue_life`] (phases of source queues), [`status`], [`telemetry`], [`secrets`], [`rights`],
-//! [`verification`].
+//! instances), [`relay`] (reading across regions), [`queue_life`] (phases of source queues), [`status`], [`telemetry`],
+//! [`secrets`], [`rights`], [`verification`]. Streams share [`group_names`], [`application_groups`] and [`bus_topics`]
+//! with links, which are in `causeway_dr`.
 
+pub mod application_groups;
+pub mod bus_topics;
 pub mod connections;
 pub mod debounce;
-pub mod links;
+pub mod group_names;
 pub mod proposer;
 pub mod queue_life;
 pub mod relay;

@@ -15,13 +15,13 @@ use causeway_cluster::Group;
 use causeway_cluster::settled::{self, Settled};
 use causeway_cluster::transport::{Security, Tls};
 use causeway_core::node::ProcessId;
+use causeway_dr::links::board::LinkBoard;
 use causeway_otlp::Exporter;
 use causeway_replication::clock;
 use causeway_replication::lease::Lease;
 use causeway_replication::traces::Tracer;
 use causeway_replication::{HistoryReads, ReadAheadBudget};
 use causeway_runtime::connections::ClientPool;
-use causeway_runtime::links::board::LinkBoard;
 use causeway_runtime::relay;
 use causeway_runtime::relay::Relaying;
 use causeway_runtime::relay::members::Members;
@@ -165,7 +165,9 @@ impl Assembly {
         let (exporter, tracer) = scraping::export(&config, &scraper)?;
         let relaying = relaying(&config.relay, &cluster, (&instances, &tracer), process, Arc::clone(&reporter.relay));
         let buses = Arc::new(Buses::new(cluster.watch(), Arc::clone(&instances), Arc::clone(&secrets)));
+        let monitor = Arc::clone(&scraper.monitor);
         let context = context(&config, scraper, (&buses, &links), &everywhere, Arc::clone(&secrets));
+        let dr = context.dr();
         let http = causeway_admin::start(context, bound, &tasks)?;
         let reading = (relaying, tracer);
         let on = (&cluster, &tasks);
@@ -188,7 +190,8 @@ impl Assembly {
             board: Arc::clone(&board),
             rates: Arc::clone(&rates),
             everywhere,
-            links,
+            dr,
+            monitor,
             reporter,
         };
         background.start();
@@ -453,7 +456,7 @@ fn context(
         },
         cluster: Arc::new(scraper.reporter.group.clone()),
         links: Arc::clone(links),
-        monitor: Arc::clone(&scraper.monitor),
+
         instances: Arc::clone(&scraper.instances),
         buses: Arc::clone(buses),
         board: Arc::clone(&everywhere.board),

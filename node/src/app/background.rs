@@ -3,12 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use causeway_admin::state::committers::Automation;
 use causeway_cluster::Group;
 use causeway_cluster::transport::Tls;
+use causeway_dr::context::Context;
+use causeway_dr::links::{bus_topics, drift, offset_sync, switchover_driver, topic_sync};
+use causeway_dr::monitor::results::LinkMonitor;
+use causeway_dr::sites::stage_timer;
+use causeway_dr::{failover_rule, monitor, settings_sync};
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
-use causeway_runtime::links::board::LinkBoard;
-use causeway_runtime::links::{bus_topics, drift, offset_sync, stage_timer, switchover_driver, topic_sync};
 use causeway_runtime::secrets::SecretStore;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeBoard;
@@ -49,7 +53,8 @@ pub(super) struct Background {
     pub(super) board: Arc<StatusBoard>,
     pub(super) rates: Arc<RateHistory>,
     pub(super) everywhere: Everywhere,
-    pub(super) links: Arc<LinkBoard>,
+    pub(super) dr: Context,
+    pub(super) monitor: Arc<LinkMonitor>,
     pub(super) reporter: Reporter,
 }
 
@@ -112,7 +117,7 @@ impl Background {
                 lease: on.lease,
                 instances: on.instances,
                 status: on.board,
-                board: on.links,
+                board: on.dr.links,
             })
         });
         self.keep(table::SWITCHOVER_DRIVER, |on| {
@@ -123,10 +128,17 @@ impl Background {
                 instances: on.instances,
             })
         });
+        self.keep(table::LINK_MONITOR, |on| monitor::keep_checking(on.dr, on.monitor));
+        self.keep(table::FAILOVER_RULES, |on| {
+            failover_rule::keep_watching(on.dr, Automation { cluster: Arc::new(on.cluster), user: failover_rule::USER })
+        });
+        self.keep(table::SETTINGS_SYNC, |on| {
+            settings_sync::keep_syncing(on.dr, Automation { cluster: Arc::new(on.cluster), user: settings_sync::USER })
+        });
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
-        self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.links));
+        self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.dr.links));
         self.keep(table::BUS_TOPICS, |on| bus_topics::keep_open(on.cluster.watch(), on.lease, on.instances));
-        self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.links));
+        self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.dr.links));
     }
 
     pub(super) fn keep<F: Future<Output = ()> + 'static>(&self, task: Restarted, make: impl Fn(Self) -> F + 'static) {

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use causeway_admin::links::metrics;
-use causeway_admin::state::monitor::LinkMonitor;
 use causeway_core::name::Name;
+use causeway_dr::links::board::LinkBoard;
+use causeway_dr::monitor::metrics;
+use causeway_dr::monitor::results::LinkMonitor;
 use causeway_otlp::{Exporter, Figures};
 use causeway_replication::clock;
 use causeway_replication::traces::Tracer;
 use causeway_runtime::connections::ClientPool;
-use causeway_runtime::links::board::LinkBoard;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeReport;
 use causeway_runtime::telemetry;

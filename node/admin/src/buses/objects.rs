@@ -11,7 +11,7 @@ use causeway_core::command::Command;
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
-use causeway_runtime::links::bus_topics;
+use causeway_dr::links::bus_topics;
 
 use crate::http::answer::{Error, RequestFault};
 use crate::http::body::read_json;

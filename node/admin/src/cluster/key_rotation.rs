@@ -15,6 +15,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::SealingKeyId;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
+use causeway_dr::text;
 use causeway_runtime::secrets;
 use causeway_runtime::secrets::SecretStore;
 
@@ -22,7 +23,6 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::instances::probe;
 use crate::state::{AdminContext, AppState};
 
 /// Maximum time that a request waits until all secrets are sealed with the new key.
@@ -42,7 +42,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 async fn rotate(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
     let view = site.context.cluster.view();
-    let secrets = probe::counted(view.sealed_secrets().count(), "secret");
+    let secrets = text::counted(view.sealed_secrets().count(), "secret");
     if dry_run {
         let nodes: Vec<&str> = view.nodes.values().map(|node| node.name.as_str()).collect();
         let effects = vec![

@@ -329,7 +329,7 @@ mod tests {
     use super::{APPLIED_INDEX, MAY_BE_STALE, TAKEN_AT};
     use crate::http::auth::token_hash;
     use crate::server::router_tests::{Ask, run};
-    use crate::state::{Cluster as _, ProposeError};
+    use crate::state::ProposeError;
     use crate::tests::{Fixture, TOKEN, name};
 
     fn fixture(address: Option<&str>) -> Fixture {
@@ -397,7 +397,7 @@ mod tests {
         let address = Some("127.0.0.1:7502".to_owned());
         fixture.cluster.apply(Command::AdmitNode { token: hash, spec: NodeSpec { address, ..spec } });
         assert_eq!(ask(&fixture, Method::GET, "/v1/cluster/moves", None).await.1["items"], json!([]));
-        let view = fixture.cluster.view();
+        let view = fixture.cluster.view_now();
         let (partition, is) = view.partitions.iter().next().unwrap();
         let (partition, epoch) = (partition.clone(), is.epoch);
         fixture.cluster.apply(Command::Move { partition, epoch, to: NodeId(2) });
@@ -429,7 +429,7 @@ mod tests {
         let token = answer["token"].as_str().unwrap();
         assert!(token.starts_with("cwy_") && token != TOKEN);
         assert_eq!(answer["members"], json!(["127.0.0.1:7501"]));
-        assert!(fixture.cluster.view().join_tokens.contains_key(&token_hash(token)), "only its hash is kept");
+        assert!(fixture.cluster.view_now().join_tokens.contains_key(&token_hash(token)), "only its hash is kept");
     }
 
     #[actix_web::test]

@@ -4,10 +4,11 @@
 
 use causeway_api::instance::{BrokerFacts, Finding, FindingKind, TimeSpan, Verdict};
 use causeway_core::ids::Timestamp;
+use causeway_dr::text::counted;
 use causeway_replication::clock;
 use causeway_rocketmq::{BrokerInfo, BrokerLimits, BrokerRuntime, Client, ClockDifference};
 
-use crate::instances::probe::{counted, failure, row};
+use crate::instances::probe::{failure, row};
 
 /// Oldest release that Causeway is tested with: major and minor version.
 const OLDEST: (u32, u32) = (4, 9);

@@ -11,12 +11,12 @@ use causeway_core::name::Name;
 use causeway_core::network::{Network, NetworkSpec};
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
+use causeway_dr::text::counted;
 
 use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
-use crate::instances::probe::counted;
 use crate::state::AppState;
 use crate::validate;
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use causeway_api::error::ErrorBody;
 use causeway_api::instance::{BrokerFacts, Finding, FindingKind, InstanceTest, Verdict};
 use causeway_core::instance::{InstanceSpec, Protocol};
+use causeway_dr::text::counted;
 use causeway_replication::request_error::code_of;
 use causeway_replication::{namespace, topic_name};
 use causeway_rocketmq::{BrokerInfo, Class, Client, ClientSettings, PullRequest, Queue, ServerKind};
@@ -353,10 +354,6 @@ pub(crate) fn failure(
 ) -> Finding {
     let body = ErrorBody::new(code_of(error), error.to_string(), None);
     Finding { error: Some(body), ..row(kind, subject, verdict, error.to_string()) }
-}
-
-pub(crate) fn counted(count: usize, thing: &str) -> String {
-    if count == 1 { format!("1 {thing}") } else { format!("{count} {thing}s") }
 }
 
 #[cfg(test)]

@@ -1,29 +1,22 @@
 //! `/v1/links/NAME/drift` and `/v1/links/NAME:align`: settings of the standby that differ from the primary.
 
-use std::time::Duration;
-
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::drift::{AlignQuery, AlignResult, AlignedDifference, Alignment, DifferenceView, Drift, DriftQuery};
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::LinkId;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
-use causeway_core::name::Name;
-use causeway_core::operation::OperationStep;
 use causeway_core::state::State;
 use causeway_core::user::Role;
+use causeway_dr::links::drift::align::in_use;
+use causeway_dr::links::drift::clear_text::exposed;
+use causeway_dr::links::drift::own_groups::keep_own_groups;
+use causeway_dr::links::drift::{Difference, DriftReport, Remedy, Scope, look};
+use causeway_dr::links::groups::Ends;
+use causeway_dr::settings_sync::alignment::Compared;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::links::drift::align::{Left, in_use, set_writable, write};
-use causeway_runtime::links::drift::clear_text::exposed;
-use causeway_runtime::links::drift::own_groups::keep_own_groups;
-use causeway_runtime::links::drift::{Difference, DriftReport, Remedy, Scope, look};
-use causeway_runtime::links::groups::Ends;
-use serde_json::{Map, Value, json};
-use tokio::time::Instant;
 
-use crate::audit_record;
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
@@ -32,9 +25,6 @@ use crate::http::routing;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
-
-/// Time within which changes are started. The rest is reported and can be requested again.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let one = "/v1/links/{name:[^/:]+}";
@@ -87,7 +77,7 @@ async fn expect_protected(
     Err(Error::field(ErrorCode::InvalidRequest, "without_tls", message))
 }
 
-pub(super) async fn looked(
+async fn looked(
     context: &AdminContext,
     who: &Identity,
     view: &State,
@@ -126,7 +116,8 @@ async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let shown = shown(&site.context, link, &before);
     let mut left = in_use(&ends, &before, link).await;
     if !dry_run {
-        left = change(&site, &who, (link, scope), (&ends, &before), left, &|| true).await?;
+        let compared = Compared { link, scope, ends: &ends, before: &before };
+        left = compared.change(&site.context.dr(), &site.acting(&who), left, &|| true).await?;
     }
     let done = if dry_run { AlignResult::WouldAlign } else { AlignResult::Aligned };
     let result = |(found, shown): (&Difference, DifferenceView)| {
@@ -136,77 +127,6 @@ async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
     };
     let differences = shown.into_iter().map(result).collect();
     Ok(json(&Alignment { dry_run, standby: link.standby().clone(), differences, has_more: before.has_more }))
-}
-
-/// Writes the alignable settings while `goes_on` returns true, records this in the audit trail, and compares again.
-/// Returns the settings that still differ, with the reason.
-pub(super) async fn change(
-    site: &AppState,
-    who: &Identity,
-    (link, scope): (&Link, Scope),
-    (ends, before): (&Ends, &DriftReport),
-    in_use: Left,
-    goes_on: &(dyn Fn() -> bool + Sync),
-) -> Result<Left, Error> {
-    let is_due = |found: &&Difference| matches!(found.remedy, Remedy::Align(_)) && !in_use.contains_key(&found.setting);
-    let due: Vec<&Difference> = before.differences.iter().filter(is_due).collect();
-    if due.is_empty() {
-        return Ok(in_use);
-    }
-    let end = Instant::now() + TIME_LIMIT;
-    let is_steady = || {
-        let view = site.context.cluster.view();
-        Instant::now() < end
-            && goes_on()
-            && view.links.get(&link.spec.name).is_some_and(|now| producers_at(now) == producers_at(link))
-    };
-    let mut left = write(ends, before, in_use.clone(), &is_steady).await;
-    let values = |value: fn(&Difference) -> &String| {
-        let values = due.iter().map(|found| (found.setting.to_string(), json!(value(found))));
-        Value::Object(values.collect::<Map<String, Value>>())
-    };
-    let (was, wanted) = (values(|found| &found.at_standby), values(|found| &found.at_primary));
-    let record = audit_record::record_by(who, ("link.align", &link.spec.name), (&was, &wanted));
-    let noted = site.note(who, record).await;
-    // If producers were moved in the meantime, a topic may have been opened or closed between reading and writing it.
-    let now = site.context.cluster.view().links.get(&link.spec.name).cloned();
-    if let Some(now) = now.filter(|now| producers_at(now) != producers_at(link)) {
-        let standby = link.standby();
-        set_writable(ends, before, takes_producers(&now, standby)).await.map_err(|error| {
-            let message = format!(
-                "producers of link {} were moved while it was aligned, and topics of {standby} may be closed or open \
-                 that should not be: {error}",
-                link.spec.name
-            );
-            Error::Node { code: ErrorCode::InstanceRefused, message }
-        })?;
-    }
-    noted?;
-    let after = looked(&site.context, who, &site.context.cluster.view(), link, scope).await;
-    for found in due {
-        let why = match &after {
-            Ok((_, after)) => {
-                let still = after.differences.iter().find(|after| after.setting == found.setting);
-                still.map(|still| format!("the brokers took it, and still have: {}", still.at_standby))
-            }
-            Err(failure) => Some(format!("it was written, and is not read back: {failure}")),
-        };
-        if let Some(why) = why {
-            left.entry(found.setting.clone()).or_insert(why);
-        }
-    }
-    Ok(left)
-}
-
-/// Values that change with each step that moves producers.
-fn producers_at(link: &Link) -> (LinkId, &Name, Option<OperationStep>) {
-    (link.id, &link.primary, link.operation.as_ref().map(|operation| operation.step))
-}
-
-/// True if topics of an instance should accept producers now.
-fn takes_producers(link: &Link, instance: &Name) -> bool {
-    let opening = link.operation.as_ref().filter(|operation| operation.step == OperationStep::Opening);
-    opening.is_some_and(|operation| operation.to == *instance) || !link.is_closed(instance)
 }
 
 /// JSON of a difference known since this time.
@@ -236,23 +156,18 @@ mod tests {
     use actix_web::http::{Method, StatusCode};
     use causeway_core::command::Command;
     use causeway_core::operation::OperationKind;
+    use serde_json::json;
 
-    use super::*;
     use crate::server::router_tests::{Ask, run};
     use crate::tests::{Fixture, name};
 
     #[actix_web::test]
     async fn nothing_is_aligned_while_producers_move() {
         let fixture = Fixture::with_a_link();
-        let before = fixture.cluster.view_now().links[&name("dr")].clone();
         let (link, to) = (name("dr"), name("hohhot"));
         let (kind, route_seconds, lost_seconds, fenced) = (OperationKind::Failover, 0, None, BTreeSet::new());
         fixture.cluster.apply(Command::BeginOperation { link, kind, to, route_seconds, lost_seconds, fenced });
         let refused = run(&fixture, vec![Ask(Method::POST, "/v1/links/dr:align", None, &[])]).await.remove(0);
         assert_eq!((refused.0, &refused.2["error"]["code"]), (StatusCode::CONFLICT, &json!("CWY-0125")));
-        let now = &fixture.cluster.view_now().links[&name("dr")];
-        assert_ne!(producers_at(now), producers_at(&before));
-        let open = |link: &Link| ["qingdao", "hohhot"].map(|instance| takes_producers(link, &name(instance)));
-        assert_eq!([open(&before), open(now)], [[true, false], [false, true]]);
     }
 }

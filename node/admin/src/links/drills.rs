@@ -16,10 +16,11 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_dr::links::drills::{Grounds, Progress, drill_of, instance_of};
+use causeway_dr::text::counted;
 use causeway_replication::clock;
 use causeway_replication::topic_name::check_group;
-use causeway_runtime::links::drills::{Grounds, PREFIX, Progress, drill_of, instance_of};
-use causeway_runtime::links::group_names::is_kept;
+use causeway_runtime::group_names::{DRILL_PREFIX, is_kept};
 use serde_json::{Value, json};
 
 use crate::audit_record::record_by;
@@ -27,7 +28,6 @@ use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::instances::probe::counted;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
@@ -187,7 +187,7 @@ fn misnamed(link: &Link, group: &str) -> Option<RequestFault> {
     if let Err(why) = check_group(group) {
         return fault(ErrorCode::InvalidRequest, format!("{group:?}: {why}"));
     }
-    if group.starts_with(PREFIX) {
+    if group.starts_with(DRILL_PREFIX) {
         return fault(
             ErrorCode::InvalidRequest,
             format!("{group} is a drill's group: name the one that it stands for"),
@@ -198,7 +198,7 @@ fn misnamed(link: &Link, group: &str) -> Option<RequestFault> {
         return fault(ErrorCode::GroupNotSynced, message);
     }
     let why = check_group(&drill_of(group)).err()?;
-    fault(ErrorCode::InvalidRequest, format!("{group} needs {PREFIX} before its name: {why}"))
+    fault(ErrorCode::InvalidRequest, format!("{group} needs {DRILL_PREFIX} before its name: {why}"))
 }
 
 /// Reason why a drill of a group cannot start at an instance now.

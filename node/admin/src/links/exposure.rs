@@ -10,12 +10,13 @@ use causeway_api::link::Exposure;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::state::State;
+use causeway_dr::summary::{by_link, figures};
 use causeway_runtime::status::survey::StreamSurvey;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::links::{by_link, figures, find};
+use crate::links::find;
 use crate::state::AppState;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
@@ -38,7 +39,7 @@ pub(crate) fn look(site: &AppState, view: &State, streams: Vec<StreamSurvey<'_>>
     let streams = by_link(streams);
     let rpo_seconds = |link: &Link| {
         let own = streams.get(&link.spec.name).map_or(&[][..], Vec::as_slice);
-        figures(&site.context, link, own, now).rpo_seconds
+        figures(&site.context.dr(), link, own, now).rpo_seconds
     };
     exposures.add(now, &view.links.values().map(|link| (link.id, rpo_seconds(link))).collect());
 }

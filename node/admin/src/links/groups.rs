@@ -1,43 +1,25 @@
 //! `/v1/links/NAME/groups`: progress of consumer groups at the target of a link, and the instance where each is
 //! consumed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::link::{GroupList, GroupView};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::link::{CopyDirection, GroupTopic, Link};
-use causeway_core::state::State;
-use causeway_core::stream::DesiredState;
-use causeway_replication::request_error::RequestError;
-use causeway_replication::request_error::code_of;
-use causeway_runtime::links::board::GroupRemarks;
-use causeway_runtime::links::groups::{Comparison, Ends, GroupLook, Scope, TargetOffsets, TopicQueue, look};
-use causeway_runtime::links::offset_sync::keeps_groups;
-use causeway_runtime::links::offset_translator::OffsetTranslator;
-use causeway_runtime::links::offsets::{Proof, moving_groups, write_offsets};
-use causeway_runtime::links::pops::Pops;
-use causeway_runtime::links::stream_groups::StreamGroups;
-use causeway_runtime::links::written_offsets::Changes;
-use futures::future::join_all;
-use tokio::time::timeout;
+use causeway_dr::group_list::{expect_kept, groups, looks};
+use causeway_dr::links::groups::{Comparison, TargetOffsets, TopicQueue};
+use causeway_dr::links::offsets::{Proof, moving_groups, write_offsets};
+use causeway_dr::links::written_offsets::Changes;
+use causeway_dr::text::counted;
+use causeway_replication::request_error::{RequestError, code_of};
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::instances::probe::counted;
 use crate::links::find;
-use crate::links::names::named;
 use crate::links::topic_rights::expect_rights;
-use crate::state::{AdminContext, AppState};
-
-/// Timeout of requests to the instances.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+use crate::state::AppState;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let groups = "/v1/links/{name:[^/:]+}/groups";
@@ -51,177 +33,7 @@ async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
-    Ok(json(&groups(&site.context, &view, link).await?))
-}
-
-/// Knowledge of one group.
-#[derive(Debug, Default)]
-struct GroupFacts {
-    looks: Vec<GroupLook>,
-    /// Number of queues that could not be compared, and where the link wrote an offset.
-    recorded: usize,
-    /// Messages that it has consumed at the primary, although its offsets are still synced from the standby.
-    ahead: u64,
-    /// Topics in which its offsets are the progress of a stream.
-    left_out: BTreeSet<String>,
-}
-
-/// All groups whose offsets are synced by a link. If brokers or an instance do not answer, the committed record of the
-/// written offsets has to do for their queues.
-pub(crate) async fn groups(context: &AdminContext, view: &State, link: &Link) -> Result<GroupList, Error> {
-    expect_kept(link)?;
-    let ways = link.copy_directions();
-    let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
-    let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
-    for (way, compared) in ways.into_iter().zip(compared) {
-        // In a two-way link, offsets of a group are synced to the instance where it is not consumed.
-        let is_synced = |place: &GroupTopic| {
-            let home = link.homes.get(place).unwrap_or(&link.primary);
-            home == way.0 || !link.copies_both_ways()
-        };
-        let (comparison, is_complete) = match compared {
-            Ok((_, comparison)) => {
-                let is_complete = comparison.missing.is_empty();
-                (comparison, is_complete)
-            }
-            Err(error) => {
-                missing.push(error.to_string());
-                failure = Some(error);
-                (Comparison::default(), false)
-            }
-        };
-        for place in &comparison.left_out {
-            groups.entry(place.group.clone()).or_default().left_out.insert(place.topic.clone());
-        }
-        missing.extend(comparison.missing.iter().map(|failure| failure.why.clone()));
-        let recorded = if is_complete { BTreeMap::new() } else { recorded(view, link, way, &comparison) };
-        for (place, queues) in recorded.into_iter().filter(|(place, _)| is_synced(place)) {
-            let known = groups.entry(place.group).or_default();
-            known.recorded = known.recorded.saturating_add(queues);
-        }
-        for (place, look) in comparison.groups.into_iter().filter(|(place, _)| is_synced(place)) {
-            let known = groups.entry(place.group).or_default();
-            if link.is_closed(way.0) {
-                known.ahead = known.ahead.saturating_add(ahead(&look));
-            }
-            known.looks.push(look);
-        }
-    }
-    if let Some(error) = failure.filter(|_| groups.is_empty()) {
-        return Err(error);
-    }
-    missing.sort();
-    missing.dedup();
-    let remarks = context.links.group_remarks(link.id);
-    let items = groups.into_iter().map(|(name, known)| shown(link, name, known, (&remarks, &missing))).collect();
-    Ok(GroupList { items, next: None, missing })
-}
-
-/// Number of messages that a group has passed at the target and not at the source.
-fn ahead(look: &GroupLook) -> u64 {
-    let ahead = look.standings.iter().filter_map(|standing| {
-        u64::try_from(standing.found?.saturating_sub(standing.reached.max(standing.wanted))).ok()
-    });
-    ahead.fold(0, u64::saturating_add)
-}
-
-/// Number of queues that a comparison lacks, and where the link wrote an offset, by group and topic.
-fn recorded(
-    view: &State,
-    link: &Link,
-    (from, _): CopyDirection<'_>,
-    comparison: &Comparison,
-) -> BTreeMap<GroupTopic, usize> {
-    let mut recorded: BTreeMap<GroupTopic, usize> = BTreeMap::new();
-    for stream in view.streams_from(&link.spec.name, from) {
-        let Some(member) = &stream.link else { continue };
-        let lacking = view.partitions_of(stream.id).filter(|(id, _)| !comparison.compared.contains(*id));
-        for group in lacking.flat_map(|(_, partition)| partition.group_offsets.keys()) {
-            let place = GroupTopic { group: group.clone(), topic: member.topic.clone() };
-            let queues = recorded.entry(place).or_default();
-            *queues = queues.saturating_add(1);
-        }
-    }
-    recorded
-}
-
-/// Rejects links that currently sync no offsets.
-fn expect_kept(link: &Link) -> Result<(), Error> {
-    if keeps_groups(link) {
-        return Ok(());
-    }
-    let name = &link.spec.name;
-    let message = match link.desired {
-        DesiredState::Paused => format!("link {name} is paused: resume it first"),
-        _ => format!("link {name} keeps the progress of no consumer group"),
-    };
-    Err(Error::Node { code: ErrorCode::GroupNotSynced, message })
-}
-
-/// Reads all groups in one direction of a link, or a single one. Acknowledged messages are read only for a single
-/// group; the list compares with committed offsets.
-async fn looks(
-    context: &AdminContext,
-    (view, link): (&State, &Link),
-    way: CopyDirection<'_>,
-    group: Option<&str>,
-) -> Result<(Ends, Comparison), Error> {
-    let (source, target) = way;
-    let (mut translator, mut pops) = (OffsetTranslator::default(), group.map(|_| Pops::default()));
-    let looks = async {
-        let ends = Ends::connect(&context.instances, way).await?;
-        // Streams that the user does not see can name groups as well.
-        let left_out = &StreamGroups::default().left_out(&ends, &context.cluster.view(), link, source).await;
-        let scope = Scope { view, link, way, includes: &|_| true, group, left_out };
-        let comparison = look(&ends, &scope, &mut translator, pops.as_mut()).await?;
-        Ok((ends, comparison))
-    };
-    let why = format!(
-        "{source} and {target} took longer than {} s to tell the progress of groups",
-        REQUEST_TIMEOUT.as_secs()
-    );
-    let late = || RequestError { code: ErrorCode::TimedOut, why };
-    let looks = timeout(REQUEST_TIMEOUT, looks).await.unwrap_or_else(|_| Err(late()));
-    looks.map_err(|RequestError { code, why }| Error::Node { code, message: why })
-}
-
-fn shown(
-    link: &Link,
-    name: String,
-    GroupFacts { looks, recorded, ahead, left_out }: GroupFacts,
-    (remarks, missing): (&GroupRemarks, &[String]),
-) -> GroupView {
-    let homes = || link.homes.iter().filter(|(place, _)| place.group == name).map(|(_, home)| home);
-    let home = homes().find(|home| *home == link.standby()).or_else(|| homes().next()).cloned();
-    let standings = || looks.iter().flat_map(|look| &look.standings);
-    let repeated = standings().map(|standing| {
-        let behind = standing.reached.saturating_sub(standing.found?);
-        Some(u64::try_from(behind).unwrap_or(0))
-    });
-    let waiting = || {
-        let others = counted(remarks.waiting.len(), "group");
-        format!("{others} wait for their turn, this one among them: those in use come first")
-    };
-    let remark = remarks.failures.get(&name).or_else(|| remarks.failures.get("")).cloned();
-    let remark = remark.or_else(|| remarks.waiting.contains(&name).then(waiting));
-    let failure = || looks.iter().find_map(|look| look.failure.clone());
-    let unknown = || missing.first().filter(|_| recorded > 0).cloned();
-    // Does not name the stream, because the user may not be allowed to see it.
-    let of_stream = (!left_out.is_empty()).then(|| {
-        format!(
-            "its offsets in {} are the progress of a stream and are not replicated: if no application uses the \
-             group, exclude it with --exclude-group",
-            named(left_out)
-        )
-    });
-    GroupView {
-        home,
-        queues: standings().count().saturating_add(recorded),
-        repeated_messages: if recorded > 0 { None } else { repeated.chain([Some(ahead)]).sum() },
-        why: remark.or_else(failure).or_else(unknown).or(of_stream),
-        held_back: remarks.held_back.get(&name).cloned(),
-        name,
-    }
+    Ok(json(&groups(&site.context.dr(), &view, link).await?))
 }
 
 /// Discards the progress that a group made at the standby, and sets its offsets to the position where it stopped at the
@@ -235,7 +47,7 @@ async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let _permit = site.probe_permit()?;
     let (source, target) = (&link.primary, link.standby());
     expect_kept(link)?;
-    let (ends, comparison) = looks(&site.context, (&view, link), (source, target), Some(&group)).await?;
+    let (ends, comparison) = looks(&site.context.dr(), (&view, link), (source, target), Some(&group)).await?;
     let Comparison { groups: looks, missing, .. } = comparison;
     if let Some(RequestError { code, why }) = missing.into_iter().next() {
         return Err(Error::Node { code, message: why });
@@ -287,62 +99,4 @@ async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path:
         tracing::info!(link = %link.spec.name, group, "a consumer group follows its progress at the source again");
     }
     Ok(json(&ChangePlan { dry_run: query.dry_run, effects }))
-}
-
-#[cfg(test)]
-mod tests {
-    use causeway_core::topic::QueueId;
-
-    use super::*;
-    use crate::tests::{Fixture, name};
-
-    #[test]
-    fn what_would_come_again_is_counted_where_all_places_are_known() {
-        let view = Fixture::with_a_link().cluster.view_now();
-        let mut link = view.links[&name("dr")].clone();
-        let standing = |found| TargetOffsets {
-            place: TopicQueue { topic: "orders".to_owned(), queue: QueueId { broker: "b".to_owned(), queue: 0 } },
-            found,
-            wanted: 10,
-            committed: 10,
-            reached: 10,
-            consumed: Vec::new(),
-            retired: Vec::new(),
-            clear: 10,
-            passed: 0..0,
-        };
-        let look = |found: &[Option<i64>]| {
-            let standings = found.iter().copied().map(standing).collect();
-            GroupFacts { looks: vec![GroupLook { standings, ..GroupLook::default() }], ..GroupFacts::default() }
-        };
-        let none = GroupRemarks::default();
-        let repeated = |found| shown(&link, "g".to_owned(), look(found), (&none, &[])).repeated_messages;
-        assert_eq!([repeated(&[Some(7), Some(10), Some(12)]), repeated(&[Some(7), None])], [Some(3), None]);
-        let moved = look(&[Some(7), Some(14), Some(12)]);
-        let moved = GroupFacts { ahead: ahead(&moved.looks[0]), ..moved };
-        assert_eq!(shown(&link, "g".to_owned(), moved, (&none, &[])).repeated_messages, Some(3 + 6));
-        for (topic, home) in [("orders", "hohhot"), ("payments", "qingdao")] {
-            link.homes.insert(GroupTopic { group: "g".to_owned(), topic: topic.to_owned() }, name(home));
-        }
-        let remark = |why: &str| BTreeMap::from([("g".to_owned(), why.to_owned())]);
-        let remarks = GroupRemarks {
-            failures: remark("it is left alone"),
-            held_back: remark("it pops"),
-            ..GroupRemarks::default()
-        };
-        let seen = shown(&link, "g".to_owned(), look(&[Some(7)]), (&remarks, &[]));
-        assert_eq!((seen.home, seen.why.as_deref()), (Some(name("hohhot")), Some("it is left alone")));
-        assert_eq!(seen.held_back.as_deref(), Some("it pops"));
-        let failures = BTreeMap::from([(String::new(), "the link is slow".to_owned())]);
-        let remarks = GroupRemarks { failures, ..GroupRemarks::default() };
-        let seen = shown(&link, "g".to_owned(), look(&[Some(7)]), (&remarks, &[]));
-        assert_eq!(seen.why.as_deref(), Some("the link is slow"), "that concerns every group");
-        let remarks = GroupRemarks { waiting: ["g".to_owned()].into(), ..GroupRemarks::default() };
-        let seen = shown(&link, "g".to_owned(), look(&[None]), (&remarks, &[]));
-        assert!(seen.why.is_some_and(|why| why.contains("wait for their turn")));
-        let missing = ["broker b does not answer".to_owned()];
-        let partly = GroupFacts { recorded: 2, ..look(&[Some(7)]) };
-        let seen = shown(&link, "g".to_owned(), partly, (&none, &missing));
-        assert_eq!((seen.queues, seen.repeated_messages, seen.why), (3, None, Some(missing[0].clone())));
-    }
 }

@@ -1,50 +1,40 @@
 //! `/v1/links/NAME:switchover`, `:failover`, `:abort`: changes the instance of a link that accepts producers.
 //!
 //! A request only commits the operation. A node that copies messages carries it out
-//! ([`causeway_runtime::links::switchover_driver`]).
+//! ([`causeway_dr::links::switchover_driver`]).
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::operation::SwitchoverQuery;
+use causeway_api::operation::{FailoverQuery, SwitchoverQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::link::Link;
-use causeway_core::name::Name;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
 use causeway_core::outcome::Refusal;
-use causeway_core::run_state::RunState;
-use causeway_core::state::State;
-use causeway_replication::request_error::RequestError;
-use causeway_runtime::links::fence::Fence;
-use causeway_runtime::links::switchover_driver::{brokers_at, lacking_stream_back, topics_at, unready};
-use causeway_runtime::links::{bus_topics, client_and_masters};
-use causeway_runtime::status::survey::StreamSurvey;
-use futures::future::join_all;
-use tokio::time::{Instant, timeout_at};
+use causeway_dr::links::bus_topics;
+use causeway_dr::links::fence::Fence;
+use causeway_dr::links::liveness::silent_brokers;
+use causeway_dr::links::switchover_driver::{lacking_stream_back, topics_at, unready};
+use causeway_dr::plan::failover::Findings;
+use causeway_dr::plan::switchover::delays;
+use causeway_dr::readiness::buses;
+use causeway_dr::readiness::majority::by_hand;
+use causeway_dr::summary::surveys;
+use causeway_dr::text::{counted, joined};
 
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::instances::probe::counted;
-use crate::links::failover::failover;
 use crate::links::topic_rights::expect_rights;
-use crate::links::{answer, buses, find, surveys};
-use crate::state::{AdminContext, AppState};
-
-/// Time within which an instance must respond.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::links::{answer, find};
+use crate::state::AppState;
 
 /// Maximum time to wait for producers, in seconds.
 const MAXIMUM_ROUTE_SECONDS: u32 = 3_600;
-
-/// Maximum number of topics that a dry run names as delays.
-const MAXIMUM_DELAYS: usize = 20;
 
 /// Maximum length of the name of a fenced user, in bytes.
 const MAXIMUM_USER_BYTES: usize = 128;
@@ -75,10 +65,10 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
         return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
     }
     let _permit = site.probe_permit()?;
-    let silent_at_standby = silent_brokers(&site.context, (&view, link), &to).await?;
-    let silent_at_primary = silent_brokers(&site.context, (&view, link), from).await.map_err(|error| {
+    let silent_at_standby = silent_brokers(&site.context.instances, (&view, link), &to).await?;
+    let silent_at_primary = silent_brokers(&site.context.instances, (&view, link), from).await.map_err(|error| {
         let message = format!("{error}; if {from} is lost: causeway link failover {} --to {to}", link.spec.name);
-        Error::Instance { code: error.code(), message }
+        Error::Instance { code: error.code, message }
     })?;
     let mut fence = Vec::new();
     if !fenced.is_empty() {
@@ -104,7 +94,7 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
             "from then on messages are copied both ways".to_owned(),
         ];
         effects.splice(1..1, fence);
-        let streams = surveys(&site.context, &view).remove(&link.spec.name).unwrap_or_default();
+        let streams = surveys(&site.context.dr(), &view).remove(&link.spec.name).unwrap_or_default();
         for (instance, silent) in [(from, silent_at_primary), (&to, silent_at_standby)] {
             let waits = format!("the switchover would wait for {} of {instance}: no answer", joined(&silent));
             effects.extend((!silent.is_empty()).then_some(waits));
@@ -114,35 +104,34 @@ async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, p
         effects.extend(buses::warnings(&view, link, who.sees_everything()));
         return Ok(json(&ChangePlan { dry_run, effects }));
     }
-    begin(&site, &who, link, (OperationKind::Switchover, &to), (route_seconds, None), fenced).await
+    let (name, kind) = (link.spec.name.clone(), OperationKind::Switchover);
+    site.change(&who, Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced })
+        .await?;
+    tracing::info!(link = %link.spec.name, %kind, to = %link.standby(), "an operation of a link begins");
+    answer(&site, &who, &path, StatusCode::OK)
 }
 
-/// Names the topics of an instance for which a switchover would wait, because they are not copied now, and those of
-/// which it would leave messages behind.
-pub(crate) fn delays(streams: &[StreamSurvey<'_>], from: &Name) -> Vec<String> {
-    let delay = |stream: &StreamSurvey<'_>| {
-        let topic = &stream.committed.spec.source.topic;
-        let why = stream.condition.why.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
-        let state = match stream.condition.state {
-            RunState::Running | RunState::CatchingUp if stream.leaves_messages() => {
-                return Some(format!("messages of topic {topic} would stay behind{why}"));
-            }
-            RunState::Running | RunState::CatchingUp => return None,
-            RunState::Blocked if stream.is_slow() => return None,
-            RunState::Blocked => "interrupted",
-            RunState::Faulted => "stopped by a fault",
-            RunState::Paused | RunState::Pausing => "paused",
-            RunState::Ready | RunState::Starting | RunState::Deleting => "not copied yet",
-        };
-        Some(format!("the switchover would wait for topic {topic}, which is {state}{why}"))
-    };
-    let own = streams.iter().filter(|stream| stream.committed.spec.source.instance == *from);
-    let mut delays: Vec<String> = own.filter_map(delay).collect();
-    if let Some(more) = delays.len().checked_sub(MAXIMUM_DELAYS).filter(|more| *more > 0) {
-        delays.truncate(MAXIMUM_DELAYS);
-        delays.push(format!("and for {}", counted(more, "other topic")));
+async fn failover(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let FailoverQuery { to, dry_run, force } = read_query(&request)?;
+    let view = who.view(site.context.cluster.view());
+    let link = find(&view, &path)?;
+    expect_rights(&who, &link.spec)?;
+    check_version(&request, link.version)?;
+    view.expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
+    if let Some(why) = site.context.cluster.no_majority() {
+        return Err(Error::Unavailable { why: format!("{why}; {}", by_hand(link)), leader: None, nothing_done: true });
     }
-    delays
+    let _permit = site.probe_permit()?;
+    let findings = Findings::of(&site.context.dr(), &view, link).await?;
+    if dry_run {
+        let effects = [findings.effects(&view, link), buses::warnings(&view, link, who.sees_everything())].concat();
+        return Ok(json(&ChangePlan { dry_run, effects }));
+    }
+    if let Some(message) = findings.objection(link).filter(|_| !force) {
+        return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
+    }
+    findings.commit(&site.acting(&who), &view, link).await?;
+    answer(&site, &who, &path, StatusCode::OK)
 }
 
 /// Parses a comma-separated list of users.
@@ -155,60 +144,6 @@ fn users_of(list: &str) -> Result<BTreeSet<String>, Error> {
     }
     let message = format!("these are at most {MAXIMUM_FENCED_USERS} names of {MAXIMUM_USER_BYTES} bytes each");
     Err(Error::field(ErrorCode::InvalidRequest, "fence_users", message))
-}
-
-pub(crate) fn joined<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
-    names.into_iter().map(String::as_str).collect::<Vec<_>>().join(", ")
-}
-
-pub(super) async fn begin(
-    site: &AppState,
-    who: &Identity,
-    link: &Link,
-    (kind, to): (OperationKind, &Name),
-    (route_seconds, lost_seconds): (u32, Option<u64>),
-    fenced: BTreeSet<String>,
-) -> Answer {
-    let (name, to) = (link.spec.name.clone(), to.clone());
-    let begin = |link| Command::BeginOperation { link, kind, to: to.clone(), route_seconds, lost_seconds, fenced };
-    site.change(who, begin(name.clone())).await?;
-    tracing::info!(link = %name, %kind, %to, "an operation of a link begins");
-    answer(site, who, name.as_str(), StatusCode::OK)
-}
-
-/// Brokers with topics of the link that do not respond. Fails if none does.
-pub(super) async fn silent_brokers(
-    context: &AdminContext,
-    (view, link): (&State, &Link),
-    name: &Name,
-) -> Result<BTreeSet<String>, Error> {
-    Ok(brokers_without(&answering_brokers(context, name).await?, (view, link), name))
-}
-
-/// Brokers with topics of the link at an instance, except these.
-pub(crate) fn brokers_without(
-    others: &BTreeSet<String>,
-    (view, link): (&State, &Link),
-    name: &Name,
-) -> BTreeSet<String> {
-    brokers_at(view, link, name).into_iter().filter(|broker| !others.contains(*broker)).map(str::to_owned).collect()
-}
-
-/// Brokers of an instance that respond. Fails if none does. The name servers are no proof, because they list brokers
-/// for a while after their end.
-pub(crate) async fn answering_brokers(context: &AdminContext, name: &Name) -> Result<BTreeSet<String>, Error> {
-    let unreachable = |why| RequestError { code: ErrorCode::Unreachable, why };
-    let late = |_| unreachable(format!("{name} does not answer within {} s", REQUEST_TIMEOUT.as_secs()));
-    let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let (client, masters) =
-        timeout_at(deadline, client_and_masters(&context.instances, name)).await.map_err(late)??;
-    let answers = join_all(masters.iter().map(|master| timeout_at(deadline, client.broker_runtime(master)))).await;
-    let answered = masters.iter().zip(answers).filter(|(_, answer)| matches!(answer, Ok(Ok(_))));
-    let answered: BTreeSet<String> = answered.map(|(master, _)| master.to_string()).collect();
-    if answered.is_empty() {
-        return Err(unreachable(format!("no broker of {name} answers")).into());
-    }
-    Ok(answered)
 }
 
 async fn abort(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

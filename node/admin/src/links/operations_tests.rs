@@ -1,16 +1,10 @@
 use actix_web::http::Method;
 use causeway_core::command::Command;
-use causeway_core::ids::Timestamp;
 use causeway_core::operation::OperationKind;
-use causeway_core::run_state::RunState;
-use causeway_core::source_queue::{QueueEnd, QueuePhase};
-use causeway_runtime::status::StatusBoard;
-use causeway_runtime::status::survey::survey;
 use serde_json::json;
 
-use crate::links::operations::delays;
 use crate::server::router_tests::{Ask, run};
-use crate::tests::{Fixture, name, two_streams};
+use crate::tests::{Fixture, name};
 
 #[actix_web::test]
 async fn a_link_whose_instances_do_not_answer_is_not_switched() {
@@ -35,40 +29,6 @@ async fn a_link_whose_instances_do_not_answer_is_not_switched() {
             .map(|code| { if code.is_empty() { json!(null) } else { json!(code) } })
     );
     assert_eq!(answers[6].2["primary"], "qingdao");
-}
-
-#[test]
-fn a_dry_run_names_each_topic_that_is_not_copied_now() {
-    let (view, board) = (two_streams(), StatusBoard::default());
-    let set = |queue_of: &str, state, why: Option<&str>| {
-        let stream = view.streams[&name(queue_of)].id;
-        for (id, partition) in view.partitions_of(stream) {
-            let gauge = board.partition(id, partition.epoch, Timestamp(0));
-            gauge.set_condition(state, None, why.map(str::to_owned), Timestamp(0));
-        }
-    };
-    set("payments", RunState::Running, None);
-    set("orders", RunState::Blocked, Some("broker-a is down"));
-    let found = |from: &str| delays(&survey(&view, &board), &name(from));
-    assert_eq!(
-        found("qingdao"),
-        ["the switchover would wait for topic orders, which is interrupted (broker-a is down)"]
-    );
-    assert!(found("hohhot").is_empty());
-}
-
-#[test]
-fn a_dry_run_names_each_topic_with_messages_that_cannot_be_copied_any_more() {
-    let (mut view, board) = (two_streams(), StatusBoard::default());
-    for (id, partition) in &view.partitions {
-        let gauge = board.partition(id, partition.epoch, Timestamp(0));
-        gauge.set_condition(RunState::Running, None, None, Timestamp(0));
-    }
-    let first = view.partitions.values_mut().next().unwrap();
-    first.queue.phase = QueuePhase::Ended(QueueEnd { begin: 0, end: 7 });
-    let found = delays(&survey(&view, &board), &name("qingdao"));
-    assert_eq!(found.len(), 1, "{found:?}");
-    assert!(found[0].starts_with("messages of topic orders would stay behind (1 source queue has ended; 7 messages"));
 }
 
 #[actix_web::test]

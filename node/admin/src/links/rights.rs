@@ -7,7 +7,7 @@ use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_rocketmq::{Class, Client, Right};
-use causeway_runtime::links::group_names::{GroupNames, is_kept};
+use causeway_runtime::group_names::{GroupNames, is_kept};
 use causeway_runtime::rights::LINK;
 use futures::future::join_all;
 use tokio::time::timeout;

@@ -1,9 +1,10 @@
 use actix_web::http::Method;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
+use causeway_core::run_state::RunState;
 use causeway_core::topic::Endpoint;
+use causeway_dr::links::board::Findings;
 use causeway_rocketmq::stub::{AccessControl, Stub, StubOptions};
-use causeway_runtime::links::board::Findings;
 use causeway_runtime::rights::{LINK, SOURCE};
 use serde_json::{Value, json};
 
@@ -163,7 +164,7 @@ async fn what_cannot_be_followed_is_reported() {
     let failure = RequestError { code: ErrorCode::Unreachable, why: "qingdao:9876 is unreachable".to_owned() };
     let left_out = [("orders".to_owned(), "stream orders copies it already".to_owned())].into();
     context.links.note(link.id, Findings { failure: Some(failure.clone()), left_out, ..Findings::default() });
-    let seen = shown(&context, &view, link);
+    let seen = shown(&context.dr(), &view, link);
     assert!(
         seen.condition.why.as_ref().is_some_and(|why| why.contains("this node cannot look for topics")),
         "{seen:?}"
@@ -173,10 +174,11 @@ async fn what_cannot_be_followed_is_reported() {
     scoped.streams.remove(&name("orders"));
     let twin = Refusal::DuplicateStream(name("orders")).to_string();
     context.links.note(link.id, Findings { left_out: [("orders".to_owned(), twin)].into(), ..Findings::default() });
-    let hidden = shown(&context, &scoped, link).left_out;
+    let hidden = shown(&context.dr(), &scoped, link).left_out;
     assert!(hidden["orders"].starts_with("another stream already copies"), "{hidden:?}");
-    let alone = condition(link, Some(&failure), &[]);
-    assert_eq!((alone.state, alone.code), (RunState::Blocked, Some(ErrorCode::Unreachable)));
+    context.links.note(link.id, Findings { failure: Some(failure), ..Findings::default() });
+    let alone = shown_with(&context.dr(), &view, link, &[]).condition;
+    assert_eq!((alone.state, alone.code), (RunState::Blocked, Some(ErrorCode::Unreachable.to_string())));
 }
 
 #[actix_web::test]

@@ -11,9 +11,9 @@ use causeway_core::name::Name;
 use causeway_core::outcome::{Refusal, SiteRefusal};
 use causeway_core::site::{LinkMove, MoveState, Site, SiteCommand, SiteOperation};
 use causeway_core::state::State;
+use causeway_dr::sites::preview::Findings;
 
 use super::operations::refuse_for;
-use super::preview::Findings;
 use super::{ONE, commit, find_to_operate, named_links};
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
@@ -54,7 +54,8 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
         let found = view.links.get(&link).zip(one.map(|one| &one.to));
         moves.push(found.ok_or_else(|| Refusal::from(SiteRefusal::NotBlocked { site: name.clone(), link }))?);
     }
-    let findings = Findings::of(&app, &view, operation.request.kind, &moves).await?;
+    let _permit = app.probe_permit()?;
+    let findings = Findings::of(&app.context.dr(), &view, operation.request.kind, &moves).await;
     refuse_for(findings.alive().filter(|_| !force).collect())?;
     let ready = || findings.links.values().filter(|link| link.state != MoveState::Blocked);
     if ready().next().is_none() {
@@ -64,7 +65,7 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
         let effects = ready().map(|ready| format!("link {} would be retried", ready.link)).chain(findings.blocked());
         return Ok(json(&ChangePlan { dry_run, effects: effects.collect() }));
     }
-    findings.prepare(&app, &who).await?;
+    findings.prepare(&app.acting(&who), &view).await?;
     let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds)).collect();
     commit(&app, &who, name, SiteCommand::Retry { site: name.clone(), version, links }).await
 }

@@ -12,16 +12,16 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Site, SiteCommand, SiteRequest};
 use causeway_core::state::State;
+use causeway_dr::readiness::buses;
+use causeway_dr::sites::preview::{Findings, topics};
+use causeway_dr::text::counted;
 use causeway_replication::clock;
 
-use super::preview::{Findings, topics};
 use super::{ONE, commit, find_to_operate, links_of, named_links, plans};
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::instances::probe::counted;
-use crate::links::buses;
 use crate::state::AppState;
 
 /// Maximum time to wait for producers or for a stage, in seconds.
@@ -105,7 +105,8 @@ async fn preview(
 ) -> Result<(SitePreview, Findings), Error> {
     let included = links_of(view, site).filter(|(_, link)| !plan.skip.contains(&link.spec.name));
     let moves: Vec<_> = included.map(|(_, link)| (link, site.spec.instance(link, plan.to))).collect();
-    let findings = Findings::of(app, view, plan.kind, &moves).await?;
+    let _permit = app.probe_permit()?;
+    let findings = Findings::of(&app.context.dr(), view, plan.kind, &moves).await;
     let links = links_of(view, site).map(|(_, link)| {
         findings.links.get(&link.spec.name).cloned().unwrap_or_else(|| LinkPreview {
             link: link.spec.name.clone(),
@@ -160,7 +161,7 @@ fn effects(site: &Site, plan: &SitePlan, links: &[LinkPreview]) -> Vec<String> {
 async fn begin(app: &AppState, who: &Identity, found: (SitePreview, Findings), is_saved: bool) -> Answer {
     let (SitePreview { plan, warnings, .. }, findings) = found;
     refuse_for(warnings)?;
-    findings.prepare(app, who).await?;
+    findings.prepare(&app.acting(who), &app.context.cluster.view()).await?;
     let Findings { links, unreachable, .. } = findings;
     let SitePlan { site, version, kind, to, route_seconds, stage_seconds, skip, planned_by, .. } = plan;
     let route_seconds = if kind == OperationKind::Switchover { route_seconds } else { 0 };

@@ -1,29 +1,14 @@
 //! `/v1/sites/NAME/readiness`: the failover readiness of all links of a site.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use actix_web::web;
 use actix_web::web::{Data, Path};
-use causeway_api::readiness::{Readiness, Verdict};
-use causeway_api::site::SiteReadiness;
-use causeway_core::name::Name;
-use causeway_core::site::SiteSpec;
-use futures::StreamExt as _;
-use tokio::time::sleep;
+use causeway_dr::sites::readiness::assess;
 
-use super::{ONE, find, links_of};
+use super::{ONE, find};
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
 use crate::http::routing;
-use crate::links::readiness::assess;
 use crate::state::AppState;
-
-/// Number of links that are checked at the same time. All of them share one probe permit.
-const CONCURRENCY: usize = 8;
-
-/// Timeout of the whole check. Shorter than that of the command line, so that it gets the results so far.
-const TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(super) fn routes(config: &mut web::ServiceConfig) {
     config.service(routing::resource(&format!("{ONE}/readiness")).route(web::get().to(show)));
@@ -34,58 +19,5 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let site = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    let links = futures::stream::iter(links_of(&view, site));
-    let checks = links.map(|(_, link)| assess(&app, &whole, &view, link, who.sees_everything()));
-    let checks = checks.map(|check| async { check.await.0 });
-    let checked = checks.buffer_unordered(CONCURRENCY).take_until(sleep(TIMEOUT));
-    Ok(json(&summed(&site.spec, checked.map(|link| (link.link.clone(), link)).collect().await)))
-}
-
-fn summed(spec: &SiteSpec, mut checked: BTreeMap<Name, Readiness>) -> SiteReadiness {
-    let all = || spec.links().map(|(_, link)| checked.get(link));
-    let slowest =
-        |stage: &Vec<Name>| stage.iter().try_fold(0.0, |most, link| Some(checked.get(link)?.rto_seconds?.max(most)));
-    SiteReadiness {
-        site: spec.name.clone(),
-        verdict: all().map(|link| link.map_or(Verdict::NotReady, |link| link.verdict)).fold(Verdict::Ready, Ord::max),
-        rpo_seconds: all().try_fold(0.0, |most, link| Some(link?.rpo_seconds?.max(most))),
-        lag_messages: all().try_fold(0, |sum, link| Some(link?.lag_messages?.saturating_add(sum))),
-        rto_seconds: spec.stages.iter().map(slowest).sum(),
-        unchecked: spec.links().map(|(_, link)| link).filter(|link| !checked.contains_key(*link)).cloned().collect(),
-        links: spec.links().filter_map(|(_, link)| checked.remove(link)).collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use causeway_core::ids::Timestamp;
-
-    use super::*;
-    use crate::tests::name;
-
-    #[test]
-    fn a_site_is_as_ready_as_its_worst_link_and_its_stages_add_up() {
-        let stages = vec![vec![name("a"), name("b")], vec![name("c")]];
-        let spec = SiteSpec { name: name("east"), stages, homes: BTreeMap::new(), extensions: Default::default() };
-        let link = |(link, verdict, seconds): (&str, Verdict, f64)| {
-            let readiness = Readiness {
-                link: name(link),
-                at: Timestamp(0),
-                primary: name("qingdao"),
-                standby: name("hohhot"),
-                verdict,
-                rpo_seconds: Some(seconds),
-                lag_messages: Some(10),
-                rto_seconds: Some(seconds),
-                checks: Vec::new(),
-            };
-            (name(link), readiness)
-        };
-        let links = [("a", Verdict::Ready, 1.0), ("b", Verdict::AtRisk, 4.0), ("c", Verdict::Ready, 2.0)].map(link);
-        let figures = |site: &SiteReadiness| (site.verdict, site.rpo_seconds, site.lag_messages, site.rto_seconds);
-        assert_eq!(figures(&summed(&spec, links.clone().into())), (Verdict::AtRisk, Some(4.0), Some(30), Some(6.0)));
-        let partly = summed(&spec, links.into_iter().take(2).collect());
-        assert_eq!(figures(&partly), (Verdict::NotReady, None, None, None));
-        assert_eq!(partly.unchecked, [name("c")]);
-    }
+    Ok(json(&assess(&app.context.dr(), &whole, &view, site, who.sees_everything()).await))
 }

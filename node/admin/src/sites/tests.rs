@@ -6,7 +6,7 @@ use causeway_core::operation::OperationKind;
 use causeway_core::site::SiteRequest;
 use causeway_core::topic::Endpoint;
 use causeway_core::user::{NamePattern, Role, UserSpec};
-use causeway_runtime::links::stage_timer::end_waits;
+use causeway_dr::sites::stage_timer::end_waits;
 use serde_json::Value;
 
 use super::*;

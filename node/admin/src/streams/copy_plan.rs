@@ -20,8 +20,8 @@ use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{
     BrokerInfo, BrokerLimits, BrokerTopic, Client, Error as Failure, Pull, PullRequest, Queue, Right, Route,
 };
+use causeway_runtime::application_groups::of_applications;
 use causeway_runtime::connections::reached_by;
-use causeway_runtime::links::stream_groups::of_applications;
 use causeway_runtime::rights::{CREATION, PROGRESS, SOURCE, TARGET};
 use causeway_runtime::supervisor::group_progress::OPEN;
 use causeway_runtime::supervisor::topic::queues_of_copy;

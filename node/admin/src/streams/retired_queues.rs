@@ -103,13 +103,12 @@ mod tests {
 
     use super::*;
     use crate::server::router_tests::{Ask, run};
-    use crate::state::Cluster as _;
     use crate::tests::Fixture;
 
     /// `orders` with queue 0 ended after 7 messages, none of them copied.
     fn with_an_end() -> Fixture {
         let fixture = Fixture::with_two_streams();
-        let view = fixture.cluster.view();
+        let view = fixture.cluster.view_now();
         let (id, partition) = view.partitions.first_key_value().unwrap();
         let phase = QueuePhase::Ended(QueueEnd { begin: 0, end: 7 });
         let queues = vec![QueueChange { partition: id.clone(), before: partition.queue.clone(), phase }];
@@ -130,7 +129,7 @@ mod tests {
         assert_eq!(ask(&fixture, "?dry_run=true").await, (200, json!({ "dry_run": true, "queues": ended })));
         let (status, refused) = ask(&fixture, "").await;
         assert_eq!((status, &refused["error"]["code"]), (400, &json!("CWY-0102")), "{refused:#}");
-        let phase = || fixture.cluster.view().partitions.values().next().unwrap().queue.phase;
+        let phase = || fixture.cluster.view_now().partitions.values().next().unwrap().queue.phase;
         assert!(matches!(phase(), QueuePhase::Ended(_)), "nothing was changed");
         assert_eq!(ask(&fixture, "?force=true").await, (200, json!({ "dry_run": false, "queues": ended })));
         assert!(matches!(phase(), QueuePhase::Retired(Some(_))));
@@ -140,7 +139,7 @@ mod tests {
     #[actix_web::test]
     async fn a_queue_that_is_copied_is_not_retired() {
         let fixture = with_an_end();
-        let view = fixture.cluster.view();
+        let view = fixture.cluster.view_now();
         let (id, partition) = view.partitions.iter().nth(1).unwrap();
         let gauge = fixture.context().board.partition(id, partition.epoch, Timestamp(1));
         gauge.set_condition(RunState::Running, None, None, Timestamp(1));

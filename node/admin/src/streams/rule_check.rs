@@ -6,11 +6,12 @@ use causeway_api::rule::{RuleFilter, RuleOutcome, RuleVerdict};
 use causeway_core::rules::Rules;
 use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
+use causeway_dr::text::counted;
 use causeway_replication::namespace;
 use causeway_rocketmq::Client;
 use causeway_rules::event::Names;
 
-use crate::instances::probe::{counted, row};
+use crate::instances::probe::row;
 use crate::streams::messages::{Selection, select};
 use crate::streams::trial::{Trial, together};
 

@@ -21,7 +21,7 @@ use causeway_replication::transform::rulebook::check;
 use causeway_rules::rule_set::Part;
 use causeway_rules::transform::OutgoingField;
 use causeway_runtime::connections::known_brokers::are_one_cluster;
-use causeway_runtime::links::group_names::is_reserved;
+use causeway_runtime::group_names::is_reserved;
 
 use crate::http::answer::RequestFault;
 use crate::validate::{Faults, guarantee};

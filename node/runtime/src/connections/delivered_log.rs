@@ -101,7 +101,7 @@ async fn read(queue: &TargetQueue, mut next: i64) -> Result<(i64, Vec<String>), 
 }
 
 /// Creates the topic if it is missing.
-pub(crate) async fn prepare(client: &Client, lost: InstanceIdentity) -> Result<(), Error> {
+pub async fn prepare(client: &Client, lost: InstanceIdentity) -> Result<(), Error> {
     let topic = delivered_topic(lost);
     match client.refresh_route(&topic).await {
         Err(Error::TopicMissing { .. }) => client.create_topic(&topic, &TopicSettings::with_queues(1)).await,
@@ -110,7 +110,7 @@ pub(crate) async fn prepare(client: &Client, lost: InstanceIdentity) -> Result<(
 }
 
 /// Appends lines to the log of a broker.
-pub(crate) async fn write_down(
+pub async fn write_down(
     client: &Client,
     broker: &str,
     lost: InstanceIdentity,

@@ -39,8 +39,8 @@ use futures::future::join;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::bus_topics;
 use crate::connections::{ClientPool, Purpose};
-use crate::links::bus_topics;
 use crate::proposer::Proposer;
 use crate::queue_life;
 use crate::status::StatusBoard;

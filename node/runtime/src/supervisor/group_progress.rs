@@ -8,7 +8,7 @@
 //! A consumer that used such a group would continue at the stream's position and skip messages. So the group is created
 //! closed for consumers. An open group belongs to somebody else, and nothing is written to it. This is checked once a
 //! minute as well. Before the first write, other brokers and linked instances are checked too: see
-//! [`stream_groups`](crate::links::stream_groups).
+//! [`application_groups`](crate::application_groups).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,10 +26,9 @@ use futures::StreamExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::application_groups::{Taken, of_applications};
 use crate::connections::{ClientPool, Purpose};
-use crate::links::group_names::is_reserved;
-use crate::links::offsets::rounds;
-use crate::links::stream_groups::{Taken, of_applications};
+use crate::group_names::is_reserved;
 
 /// Interval of writes. Consumers commit as often.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -341,6 +340,15 @@ async fn own(
 /// Reason shown for a group that others may consume with.
 pub const OPEN: &str = "others may consume with this group, and would skip messages: name one that does not exist yet, or close \
                         it with mqadmin updateSubGroup -s false";
+
+/// Splits offsets into two rounds: one offset of each table, then the others. A broker creates the table of a group in
+/// a topic with its first offset, and loses another offset that arrives at the same moment
+/// (`ConsumerOffsetManager.commitOffset`, 4.9 to 5.5).
+pub fn rounds<P, T: Ord>(due: Vec<(P, i64)>, table: impl Fn(&P) -> T) -> [Vec<(P, i64)>; 2] {
+    let mut begun = BTreeSet::new();
+    let (first, others) = due.into_iter().partition(|(place, _)| begun.insert(table(place)));
+    [first, others]
+}
 
 #[cfg(test)]
 mod tests {

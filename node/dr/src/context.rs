@@ -1,0 +1,88 @@
+//! Parts of the node that disaster recovery uses.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use causeway_api::node_figures::{LeaseState, NodeFigures};
+use causeway_cluster::Group;
+use causeway_cluster::transport::LinkState;
+use causeway_core::command::Command;
+use causeway_core::ids::NodeId;
+use causeway_core::name::Name;
+use causeway_core::state::State;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::connections::ClientPool;
+use causeway_runtime::status::StatusBoard;
+use causeway_runtime::status::node::NodeBoard;
+use causeway_runtime::telemetry::RateHistory;
+use serde_json::Value;
+
+use crate::links::board::LinkBoard;
+
+/// The cluster as one member sees it.
+pub trait Membership: Send + Sync {
+    /// The state as applied by this node.
+    fn view(&self) -> Arc<State>;
+
+    /// Reason why no change can be committed until nodes return or an operator acts.
+    fn no_majority(&self) -> Option<String>;
+
+    /// Members to which this node has no connection.
+    fn unreachable(&self) -> BTreeSet<NodeId>;
+}
+
+impl Membership for Group {
+    fn view(&self) -> Arc<State> {
+        Group::view(self)
+    }
+
+    fn no_majority(&self) -> Option<String> {
+        self.explainer().no_majority()
+    }
+
+    fn unreachable(&self) -> BTreeSet<NodeId> {
+        let peers = self.peers();
+        peers.iter().filter(|(_, peer)| !matches!(peer.state, LinkState::Connected { .. })).map(|(id, _)| *id).collect()
+    }
+}
+
+/// Commits changes with audit records, in the name of a user or a task.
+pub trait Committer {
+    type Error: From<RequestError> + Display;
+
+    /// Commits a command. A refusal is an error.
+    fn commit(&self, command: Command) -> impl Future<Output = Result<(), Self::Error>>;
+
+    /// Records a change at the instances of a link. Afterwards, the view includes everything committed before.
+    fn record(
+        &self,
+        action: &str,
+        link: &Name,
+        before: &Value,
+        after: &Value,
+    ) -> impl Future<Output = Result<(), Self::Error>>;
+}
+
+#[derive(Clone)]
+pub struct Context {
+    pub cluster: Arc<dyn Membership>,
+    pub links: Arc<LinkBoard>,
+    pub instances: Arc<ClientPool>,
+    /// Partitions of all nodes.
+    pub board: Arc<StatusBoard>,
+    pub rates: Arc<RateHistory>,
+    pub nodes: Arc<NodeBoard>,
+}
+
+impl Context {
+    /// True if this node [`acts`].
+    pub(crate) fn acts(&self) -> bool {
+        acts(&self.nodes.own().figures)
+    }
+}
+
+/// True if a node acts for the whole cluster. A leader that lost its majority has no lease.
+pub(crate) fn acts(node: &NodeFigures) -> bool {
+    node.leads && node.lease != LeaseState::None
+}

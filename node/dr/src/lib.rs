@@ -1,0 +1,22 @@
+//! Disaster recovery: keeps the standby of each link ready, checks that it is, and moves applications there.
+//!
+//! Each module uses only those above it in this list:
+//!
+//! 1. [`links`]: background work at the instances, and the steps of a switchover or failover
+//! 2. [`context`]; [`summary`] and [`group_list`], which describe a link
+//! 3. [`readiness`], and the [`plan`] of a move
+//! 4. [`sites`], [`failover_rule`], [`settings_sync`], [`monitor`]
+//!
+//! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
+
+pub mod context;
+pub mod failover_rule;
+pub mod group_list;
+pub mod links;
+pub mod monitor;
+pub mod plan;
+pub mod readiness;
+pub mod settings_sync;
+pub mod sites;
+pub mod summary;
+pub mod text;

@@ -1,0 +1,202 @@
+//! Creates a stream for each topic that a link selects, within seconds.
+//!
+//! Every node lists the topics, because the leader may not reach an instance, and nothing has to be handed over. A
+//! topic found by several nodes gets one stream. A deleted topic keeps its stream, and nothing is ever deleted at the
+//! target: only people know whether the deletion was intended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::command::Command;
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::LinkId;
+use causeway_core::link::{FoundTopic, Link};
+use causeway_core::name::Name;
+use causeway_core::outcome::Outcome;
+use causeway_core::state::State;
+use causeway_core::stream::DesiredState;
+use causeway_core::topic::Endpoint;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::connections::ClientPool;
+use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+use tokio::time::{Instant, timeout};
+
+use crate::links::board::{Findings, LinkBoard};
+use crate::links::rounds;
+use crate::links::topics::{Topics, look, ways};
+
+/// Time between the starts of two checks of a link.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Timeout for listing the topics of an instance.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Number of links checked, and of a link's topics proposed, concurrently.
+const CONCURRENCY: usize = 8;
+
+/// Delay before a refused topic is proposed again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Topics of one link that were refused a stream, with the reason and time.
+type Refused = BTreeMap<Endpoint, (String, Instant)>;
+
+/// Follows topics until the node stops.
+pub async fn keep<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, board: Arc<LinkBoard>) {
+    let (proposer, instances, board) = (&proposer, &instances, &board);
+    let is_running = |link: &Link| link.desired == DesiredState::Running;
+    let links = || {
+        let view = proposer.view();
+        board.keep_current(&view);
+        view.links.values().filter(|link| is_running(link)).map(|link| link.id).collect()
+    };
+    let round = |id: LinkId, mut refused: Refused| async move {
+        let link = proposer.view().link_by_id(id).filter(|link| is_running(link)).cloned();
+        if let Some(link) = link {
+            let findings = follow(proposer, instances, &link, &mut refused).await;
+            tell(&link, &board.note(id, findings.clone()), &findings);
+        }
+        refused
+    };
+    rounds::repeat(INTERVAL, CONCURRENCY, links, round).await;
+}
+
+/// Logs changes since the last check.
+fn tell(link: &Link, before: &Findings, now: &Findings) {
+    let link = &link.spec.name;
+    match (&before.failure, &now.failure) {
+        (None, Some(RequestError { code, why })) => {
+            tracing::warn!(%link, %code, why, "failed to list the topics of a link")
+        }
+        (Some(_), None) => tracing::info!(%link, "topics of a link are looked for again"),
+        _ => {}
+    }
+    for (topic, why) in now.left_out.iter().filter(|(topic, _)| !before.left_out.contains_key(*topic)) {
+        tracing::warn!(%link, topic, why, "a topic of a link has no stream");
+    }
+    for topic in now.gone.difference(&before.gone) {
+        tracing::warn!(%link, topic, "a topic of a link does not exist any more; its copy stays as it is");
+    }
+}
+
+/// Checks the instances of a link once.
+async fn follow<P: Proposer>(
+    proposer: &P,
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    refused: &mut Refused,
+) -> Findings {
+    let mut findings = Findings::default();
+    let own = ways(&link.spec);
+    // Delayed messages are copied in both directions as soon as other messages are.
+    let all = if link.spec.delayed { link.copy_directions() } else { own.clone() };
+    for way in all {
+        let view = proposer.view();
+        let topics = match timeout(REQUEST_TIMEOUT, look(instances, &view, &link.spec, way)).await {
+            Ok(Ok(topics)) => topics,
+            Ok(Err(failure)) => {
+                findings.failure = Some(failure);
+                continue;
+            }
+            Err(_) => {
+                let why = format!("instance {}: listing its topics took longer than {REQUEST_TIMEOUT:?}", way.0);
+                findings.failure = Some(RequestError { code: ErrorCode::TimedOut, why });
+                continue;
+            }
+        };
+        let selected = if own.contains(&way) { topics.selected } else { Vec::new() };
+        let topics = Topics { selected, ..topics };
+        // Compares with the latest state: another node may have been faster.
+        let news = news(&proposer.view(), link, way.0, topics, &mut findings);
+        give_streams(proposer, link, news, refused, &mut findings).await;
+    }
+    let back = proposer.view().topics_without_reverse_stream(link);
+    give_streams(proposer, link, back, refused, &mut findings).await;
+    findings
+}
+
+async fn give_streams<P: Proposer>(
+    proposer: &P,
+    link: &Link,
+    topics: Vec<FoundTopic>,
+    refused: &mut Refused,
+    findings: &mut Findings,
+) {
+    refused.retain(|_, (_, at)| at.elapsed() < RETRY_INTERVAL);
+    let (again, new): (Vec<_>, Vec<_>) = topics.into_iter().partition(|found| refused.contains_key(&found.source));
+    let proposals = futures::stream::iter(new).map(|found| async move {
+        let outcome = proposer.propose(Command::FollowTopic { link: link.id, found: found.clone() }).await;
+        (found, outcome.map_err(|error| error.to_string()))
+    });
+    let answers: Vec<_> = proposals.buffer_unordered(CONCURRENCY).collect().await;
+    for (found, outcome) in answers {
+        match outcome {
+            Ok(Outcome::Refused(refusal)) => {
+                findings.left_out.insert(found.topic, refusal.to_string());
+                refused.insert(found.source, (refusal.to_string(), Instant::now()));
+            }
+            Ok(Outcome::StreamCreated(_)) => {
+                let from = &found.source.instance;
+                tracing::info!(link = %link.spec.name, topic = found.topic, %from, "a topic of a link is followed");
+            }
+            Ok(_) => {}
+            Err(why) => {
+                let why = format!("streams of new topics could not be committed: {why}");
+                findings.failure = Some(RequestError { code: ErrorCode::Unavailable, why });
+            }
+        }
+    }
+    for found in again {
+        let why = refused.get(&found.source).map(|(why, _)| why.clone()).unwrap_or_default();
+        findings.left_out.insert(found.topic, why);
+    }
+}
+
+/// Selects the topics that have no stream of the link yet. Records unsuitable and deleted ones in `findings`.
+fn news(view: &State, link: &Link, source: &Name, topics: Topics, findings: &mut Findings) -> Vec<FoundTopic> {
+    let Topics { selected, delayed, unfit, all, present } = topics;
+    findings.left_out.extend(unfit);
+    let of_way = view.streams_of_link(&link.spec.name).filter(|stream| stream.spec.source.instance == *source);
+    let mut followed = BTreeSet::new();
+    for stream in of_way {
+        let is_known = view
+            .partitions_of(stream.id)
+            .all(|(id, partition)| partition.queue.phase.is_over() || present.contains(partition.source_broker(id)));
+        // A topic that the link no longer selects is not reported.
+        let is_gone = is_known && link.spec.selects_stream(stream) && !all.contains(&stream.spec.source.topic);
+        if let Some(member) = stream.link.as_ref().filter(|_| is_gone) {
+            findings.gone.insert(member.topic.clone());
+        }
+        followed.insert(&stream.spec.source);
+    }
+    selected.into_iter().chain(delayed).filter(|found| !followed.contains(&found.source)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::two_streams::{name, with_a_link};
+
+    use super::*;
+
+    fn found(topic: &str) -> FoundTopic {
+        let end = |instance: &str| Endpoint { instance: name(instance), topic: topic.to_owned() };
+        FoundTopic { topic: topic.to_owned(), source: end("qingdao"), target: end("hohhot") }
+    }
+
+    #[test]
+    fn what_has_a_stream_is_no_news_and_what_is_gone_is_reported() {
+        let view = with_a_link();
+        let link = &view.links[&name("dr")];
+        let look = |topics: &[&str]| {
+            let selected = topics.iter().map(|topic| found(topic)).collect();
+            let all = topics.iter().map(|topic| (*topic).to_owned()).collect();
+            let mut findings = Findings::default();
+            let new =
+                news(&view, link, &link.spec.source, Topics { selected, all, ..Topics::default() }, &mut findings);
+            (new.into_iter().map(|found| found.topic).collect::<Vec<_>>(), findings.gone)
+        };
+        assert_eq!(look(&["refunds", "fresh"]), (vec!["fresh".to_owned()], BTreeSet::new()));
+        assert_eq!(look(&[]), (Vec::new(), ["refunds".to_owned()].into()));
+    }
+}

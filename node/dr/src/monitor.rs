@@ -1,0 +1,62 @@
+//! Checks the readiness of links in the background, so that a scrape never waits for a broker.
+//!
+//! Only the leader checks, only while it holds a lease, and only after its metrics were read once. So the load on
+//! brokers does not grow with the number of nodes, and a cluster without monitoring causes none.
+
+pub mod metrics;
+pub mod results;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use causeway_core::ids::LinkId;
+use causeway_core::link::Link;
+use causeway_core::state::State;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::MissedTickBehavior;
+
+use self::results::{LinkMonitor, Measurement};
+use crate::context::Context;
+use crate::readiness::assess;
+
+/// At most one check starts in this time.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Maximum number of checks in flight. Each request of a check has a timeout.
+const CONCURRENCY: usize = 4;
+
+/// Checks links until it is dropped.
+pub async fn keep_checking(context: Context, monitor: Arc<LinkMonitor>) {
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut checks, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+    loop {
+        tokio::select! {
+            Some((link, measurement)) = checks.next() => {
+                running.remove(&link);
+                monitor.note(link, measurement);
+            }
+            _ = ticks.tick() => {
+                if !monitor.is_wanted() || !context.acts() {
+                    checks.clear();
+                    running.clear();
+                    monitor.clear();
+                } else if running.len() < CONCURRENCY {
+                    let view = context.cluster.view();
+                    if let Some(link) = monitor.next(&view, &running, Instant::now()) {
+                        running.insert(link.id);
+                        checks.push(measure(&context, Arc::clone(&view), link.clone()));
+                    }
+                }
+            }
+        }
+    }
+}
+
+async fn measure(context: &Context, view: Arc<State>, link: Link) -> (LinkId, Measurement) {
+    let began = Instant::now();
+    let (readiness, groups) = assess(context, &view, &view, &link, true).await;
+    (link.id, Measurement { version: link.version, began, took: began.elapsed(), readiness, groups })
+}

@@ -1,0 +1,151 @@
+//! Plans a failover, which opens the standby of a link without waiting for its primary.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use causeway_api::link::LinkFigures;
+use causeway_core::command::Command;
+use causeway_core::link::Link;
+use causeway_core::name::Name;
+use causeway_core::operation::OperationKind;
+use causeway_core::state::State;
+use causeway_core::stream::DesiredState;
+use causeway_replication::clock;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::status::survey::StreamSurvey;
+
+use crate::context::{Committer, Context};
+use crate::links::liveness::silent_brokers;
+use crate::links::standby;
+use crate::summary::{figures, surveys};
+use crate::text::joined;
+
+/// What both instances of a link show before a failover.
+pub struct Findings {
+    /// Upper bound for the age of what would be lost, in seconds; none if unknown.
+    lost_seconds: Option<u64>,
+    lag_messages: Option<u64>,
+    /// Brokers of the primary that do not respond; none if no broker does.
+    silent_at_primary: Option<BTreeSet<String>>,
+    pub silent_at_standby: BTreeSet<String>,
+    /// Result of [`was_open`].
+    was_open: Option<bool>,
+}
+
+/// Loss of a failover now: the age of the oldest message in seconds, and the number of known ones.
+pub fn loss(context: &Context, view: &State, link: &Link, streams: &[StreamSurvey<'_>]) -> (Option<u64>, Option<u64>) {
+    let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, streams, clock::now());
+    // The metrics do not include paused streams, which may have a larger lag.
+    let is_known =
+        view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
+    let lost = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
+    (lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs()), lag_messages)
+}
+
+/// Returns true if the standby is open, and the link does not copy its messages back yet. If that is not known, copy
+/// them back all the same: reading too much is better than leaving messages behind.
+pub async fn was_open(context: &Context, view: &State, link: &Link) -> Option<bool> {
+    if link.copies_both_ways() {
+        return Some(false);
+    }
+    standby::look(&context.instances, view, link).await.ok().map(|found| !found.open.is_empty())
+}
+
+/// Command that has to precede the failover to an open standby. None while an upgrade is not finished, which must not
+/// prevent the failover.
+pub fn copy_back(view: &State, link: &Name) -> Option<Command> {
+    Some(Command::CopyBack { link: link.clone() }).filter(|command| command.since() <= view.cluster_version)
+}
+
+/// Reason to leave an instance only with `force`: it answers, except for these brokers.
+pub fn objection(from: &Name, silent: &BTreeSet<String>) -> String {
+    if silent.is_empty() {
+        return format!("{from} answers: a switchover loses nothing; --force fails over all the same");
+    }
+    let silent = joined(silent);
+    format!("{from} answers except for {silent}, for which a switchover would wait; --force fails over now")
+}
+
+impl Findings {
+    /// Fails if no broker of the standby responds.
+    pub async fn of(context: &Context, view: &State, link: &Link) -> Result<Self, RequestError> {
+        let (at_standby, at_primary, was_open) = tokio::join!(
+            silent_brokers(&context.instances, (view, link), link.standby()),
+            silent_brokers(&context.instances, (view, link), &link.primary),
+            was_open(context, view, link)
+        );
+        let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
+        let (lost_seconds, lag_messages) = loss(context, view, link, &streams);
+        let (silent_at_primary, silent_at_standby) = (at_primary.ok(), at_standby?);
+        Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, was_open })
+    }
+
+    /// Starts the failover.
+    pub async fn commit<C: Committer>(&self, committer: &C, view: &State, link: &Link) -> Result<(), C::Error> {
+        if let Some(copy_back) = self.copy_back(view, link) {
+            committer.commit(copy_back).await?;
+        }
+        let (name, to, kind) = (&link.spec.name, link.standby(), OperationKind::Failover);
+        let begin = Command::BeginOperation {
+            link: name.clone(),
+            kind,
+            to: to.clone(),
+            route_seconds: 0,
+            lost_seconds: self.lost_seconds,
+            fenced: BTreeSet::new(),
+        };
+        committer.commit(begin).await?;
+        tracing::info!(link = %name, %kind, %to, "an operation of a link begins");
+        Ok(())
+    }
+
+    /// Reason to fail over only with `force`.
+    pub fn objection(&self, link: &Link) -> Option<String> {
+        Some(objection(&link.primary, self.silent_at_primary.as_ref()?))
+    }
+
+    pub fn copy_back(&self, view: &State, link: &Link) -> Option<Command> {
+        copy_back(view, &link.spec.name).filter(|_| self.was_open != Some(false))
+    }
+
+    pub fn effects(&self, view: &State, link: &Link) -> Vec<String> {
+        let (from, to) = (&link.primary, link.standby());
+        let lost = match (self.lost_seconds, self.lag_messages) {
+            (Some(0), _) => "nothing would be lost".to_owned(),
+            (Some(seconds), lag) => {
+                let known = lag.map(|lag| format!(", {lag} known ones among them")).unwrap_or_default();
+                format!("messages of the last {seconds} s would be lost, or come back with {from}{known}")
+            }
+            (None, _) => "how much would be lost is not known".to_owned(),
+        };
+        let opened = if self.silent_at_standby.is_empty() {
+            format!("{to} would be opened to producers at once")
+        } else {
+            let silent = joined(&self.silent_at_standby);
+            format!("{to} would be opened to producers, but {silent} only when it answers again")
+        };
+        let mut effects = vec![
+            lost,
+            opened,
+            format!("{from} would be closed to them as soon as it answers"),
+            format!("what only {from} has would wait there: causeway link divergence {}", link.spec.name),
+        ];
+        if self.was_open.is_none() {
+            effects.push(format!("whether topics of {to} are open already is not known: they are treated as open"));
+        } else if self.copy_back(view, link).is_some() {
+            effects.push(format!("topics of {to} are open already: all that was produced there would be copied back"));
+        } else if self.was_open == Some(true) {
+            effects.push(format!(
+                "topics of {to} are open already: what was produced there more than ten minutes ago is copied back \
+                 only if you finish the upgrade of the cluster first"
+            ));
+        }
+        match &self.silent_at_primary {
+            Some(silent) if silent.is_empty() => effects.push(format!(
+                "look at {from}: it answers, so a switchover loses nothing; --force does this all the same"
+            )),
+            _ => effects.extend(self.objection(link)),
+        }
+        effects
+    }
+}

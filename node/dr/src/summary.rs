@@ -1,0 +1,124 @@
+//! State and figures of a link, from those of its streams. Reads only memory.
+
+use std::collections::BTreeMap;
+
+use causeway_api::link::{LinkFigures, LinkView};
+use causeway_api::status::ConditionView;
+use causeway_core::ids::Timestamp;
+use causeway_core::link::{Direction, Link};
+use causeway_core::name::Name;
+use causeway_core::run_state::{Condition, RunState};
+use causeway_core::state::State;
+use causeway_core::stream::DesiredState;
+use causeway_replication::clock;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::status::survey::{StreamSurvey, severity, survey};
+use causeway_runtime::telemetry::rates::{lag_messages, worst_rpo_seconds};
+
+use crate::context::Context;
+use crate::links::board::Findings;
+
+pub fn shown(context: &Context, view: &State, link: &Link) -> LinkView {
+    let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
+    shown_with(context, view, link, &streams)
+}
+
+/// Results of the last search for topics. Does not name streams that the view lacks.
+pub fn findings(context: &Context, view: &State, link: &Link) -> Findings {
+    let mut findings = context.links.findings(link.id);
+    for why in findings.left_out.values_mut() {
+        if let Some(unnamed) = without_unseen_stream(view, why) {
+            *why = unnamed;
+        }
+    }
+    findings
+}
+
+/// Replaces the stream that a refusal begins with, if the view lacks it.
+fn without_unseen_stream(view: &State, why: &str) -> Option<String> {
+    let (name, rest) = why.strip_prefix("stream ")?.split_once(' ')?;
+    let is_seen = view.streams.contains_key(&Name::long(name).ok()?);
+    (!is_seen).then(|| format!("another stream {rest}"))
+}
+
+pub fn shown_with(context: &Context, view: &State, link: &Link, streams: &[StreamSurvey<'_>]) -> LinkView {
+    let findings = findings(context, view, link);
+    let condition = condition(link, findings.failure.as_ref(), streams);
+    let worst = worst(link, streams);
+    let (slow, retry_at) = worst.map_or((false, None), |worst| (worst.is_slow(), worst.retry_at()));
+    let condition = ConditionView { slow, retry_at, ..condition.into() };
+    let shown = LinkView::new(link, condition, figures(context, link, streams, clock::now()));
+    let differences = context.links.drift(link.id).map(|drift| drift.len());
+    let rate_limit_now = shown.rate_limit.is_some().then(|| link.rate_limit().at(clock::now()));
+    LinkView { left_out: findings.left_out, gone: findings.gone, differences, rate_limit_now, ..shown }
+}
+
+/// The worst state of the streams that should run. A failed search for topics is added to the reason.
+fn condition(link: &Link, failure: Option<&RequestError>, streams: &[StreamSurvey<'_>]) -> Condition {
+    let plain = |state, why: Option<String>| Condition { state, since: link.changed_at, why, code: None };
+    if link.desired == DesiredState::Paused {
+        return plain(RunState::Paused, None);
+    }
+    let worst = worst(link, streams);
+    let blocked =
+        failure.map(|RequestError { code, why }| (Some(*code), format!("this node cannot look for topics: {why}")));
+    match (worst, blocked) {
+        (None, Some((code, why))) => Condition { code, ..plain(RunState::Blocked, Some(why)) },
+        (None, None) if streams.is_empty() => plain(RunState::Ready, Some("no topic was found yet".to_owned())),
+        (None, None) => plain(RunState::Paused, Some("all of its streams are paused".to_owned())),
+        (Some(worst), blocked) => {
+            let named = worst.condition.why.as_ref().map(|why| format!("{}: {why}", worst.committed.spec.name));
+            let whys: Vec<String> = named.into_iter().chain(blocked.map(|(_, why)| why)).collect();
+            Condition { why: (!whys.is_empty()).then(|| whys.join("; ")), ..worst.condition.clone() }
+        }
+    }
+}
+
+/// The running stream in the worst state; none if the link is paused.
+fn worst<'a>(link: &Link, streams: &'a [StreamSurvey<'a>]) -> Option<&'a StreamSurvey<'a>> {
+    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
+    active.filter(|_| link.desired != DesiredState::Paused).max_by_key(|stream| severity(stream.condition.state))
+}
+
+/// Status of the streams of all links. Reading it at once avoids copying all metrics for every link.
+pub fn surveys<'a>(context: &Context, view: &'a State) -> BTreeMap<Name, Vec<StreamSurvey<'a>>> {
+    by_link(survey(view, &context.board))
+}
+
+/// Groups streams by their link.
+pub fn by_link(streams: Vec<StreamSurvey<'_>>) -> BTreeMap<Name, Vec<StreamSurvey<'_>>> {
+    let mut by_link: BTreeMap<Name, Vec<StreamSurvey<'_>>> = BTreeMap::new();
+    for stream in streams {
+        if let Some(member) = &stream.committed.link {
+            by_link.entry(member.link.clone()).or_default().push(stream);
+        }
+    }
+    by_link
+}
+
+/// Summarises the metrics of a link. Lag and RPO cover only streams from the primary: copies to the instance that
+/// accepts producers can be late, but no data is at risk.
+pub fn figures(context: &Context, link: &Link, streams: &[StreamSurvey<'_>], now: Timestamp) -> LinkFigures {
+    let mut figures = LinkFigures { streams: streams.len(), ..LinkFigures::default() };
+    for stream in streams {
+        let count = figures.stream_states.entry(stream.condition.state).or_default();
+        *count = usize::saturating_add(*count, 1);
+        figures.partitions = figures.partitions.saturating_add(stream.partitions.len());
+    }
+    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
+    let protects = |stream: &&StreamSurvey<'_>| {
+        link.spec.direction == Direction::TwoWay || stream.committed.spec.source.instance == link.primary
+    };
+    let active: Vec<_> = active.filter(protects).collect();
+    let reported = active.iter().map(|stream| stream.current().map(|partition| partition.figures.as_ref()).collect());
+    let reported: Option<Vec<Vec<_>>> = reported.collect();
+    if let Some(reported) = reported.filter(|reported| !reported.is_empty()) {
+        figures.lag_messages =
+            reported.iter().try_fold(0_u64, |sum, stream| Some(sum.saturating_add(lag_messages(stream)?)));
+        figures.rpo_seconds =
+            reported.iter().try_fold(0.0_f64, |worst, stream| Some(worst.max(worst_rpo_seconds(stream, now)?)));
+        let rates = active.iter().map(|stream| Some(context.rates.rates(stream.committed.id)?.written_messages));
+        figures.copied_messages_per_second = rates.sum();
+    }
+    figures
+}
