@@ -9,6 +9,7 @@ use causeway_core::state::State;
 use causeway_replication::lease::Lease;
 use causeway_rocketmq::{Client, Error, Queue, Route};
 use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::status::node::NodeBoard;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
@@ -44,6 +45,8 @@ pub struct Node {
     pub view: watch::Receiver<Arc<State>>,
     pub lease: Lease,
     pub instances: Arc<ClientPool>,
+    /// Receives the list of clients.
+    pub board: Arc<NodeBoard>,
 }
 
 pub(crate) struct Connected {

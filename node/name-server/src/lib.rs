@@ -17,6 +17,7 @@ mod instances;
 mod list;
 mod listener;
 mod placement;
+mod roster;
 mod router;
 #[cfg(test)]
 mod tests;

@@ -20,6 +20,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum time between two warnings about refused connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
+/// Time between two lists of the clients.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Binds the address.
 ///
 /// # Errors
@@ -57,7 +60,15 @@ async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node
     let listener = tokio::net::TcpListener::from_std(listener.try_clone()?)?;
     let NameServerSettings { instance, addresses, maximum_connections, .. } = settings;
     tracing::info!(address = %listener.local_addr()?, %instance, "the name server listens");
-    let router = Rc::new(Router { instances: Connected::new(node, instance.clone()), source: instance });
+    let board = Arc::clone(&node.board);
+    let router = Rc::new(Router::new(Connected::new(node, instance.clone()), instance));
+    let reported = Rc::clone(&router);
+    spawn_local(async move {
+        loop {
+            board.set_followers(reported.roster.report(&reported.source));
+            sleep(REPORT_INTERVAL).await;
+        }
+    });
     let (addresses, places) = (Rc::new(addresses), Arc::new(Semaphore::new(maximum_connections)));
     let mut next_warning = Instant::now();
     let mut warn = |why: &dyn std::fmt::Display| {
@@ -87,6 +98,7 @@ async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node
             if let Err(error) = served.await {
                 tracing::debug!(client = %address, %error, "a connection to the name server ended");
             }
+            router.roster.remove(address);
             drop(place);
         });
     }

@@ -13,7 +13,7 @@ use causeway_runtime::group_names::is_kept;
 const TEMPLATE_TOPIC: &str = "TBW102";
 
 /// Push consumers subscribe to this topic of their group.
-const RETRY_PREFIX: &str = "%RETRY%";
+pub(crate) const RETRY_PREFIX: &str = "%RETRY%";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Placement<'a> {

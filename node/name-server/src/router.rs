@@ -9,13 +9,15 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_rocketmq::wire::frame::Language;
+use causeway_runtime::status::node::Follower;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::body::{self, Part, Queues};
 use crate::handover::Handover;
 use crate::instances::{Failure, Instances};
-use crate::placement::{Phase, Placement, phase, place};
+use crate::placement::{Phase, Placement, RETRY_PREFIX, phase, place};
+use crate::roster::Roster;
 
 /// Maximum time that a request waits for queues to open. A send that waits for its route fails after three seconds.
 const HOLD: Duration = Duration::from_secs(2);
@@ -25,6 +27,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Maximum number of topics that are remembered for a connection.
 const MAXIMUM_TOPICS: usize = 2_048;
+
+/// Maximum number of groups that are remembered for a connection.
+const MAXIMUM_GROUPS: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
@@ -67,6 +72,7 @@ pub(crate) struct Client {
     pub(crate) must_rebalance: bool,
     /// True if it consumes with a group that has no offsets at the standby.
     stays: bool,
+    groups: BTreeSet<String>,
     topics: BTreeMap<String, Told>,
 }
 
@@ -81,7 +87,17 @@ struct Told {
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, language: None, must_rebalance: false, stays: false, topics: BTreeMap::new() }
+        Self { address, language: None, must_rebalance: false, stays: false, groups: BTreeSet::new(), topics: BTreeMap::new() }
+    }
+
+    fn follower(&self) -> Follower {
+        let language = match self.language {
+            Some(Language::Java) => "JAVA",
+            Some(Language::Cpp) => "CPP",
+            _ => "OTHER",
+        };
+        let ip = self.address.ip().to_canonical();
+        Follower { ip, language: language.to_owned(), groups: self.groups.clone(), stays: self.stays }
     }
 
     /// True if its producers ask for the route at each send while it has no writable queue.
@@ -111,10 +127,25 @@ pub(crate) struct Router<I> {
     pub(crate) instances: I,
     /// The instance whose name servers are replaced.
     pub(crate) source: Name,
+    pub(crate) roster: Roster,
 }
 
 impl<I: Instances> Router<I> {
+    pub(crate) fn new(instances: I, source: Name) -> Self {
+        Self { instances, source, roster: Roster::default() }
+    }
+
     pub(crate) async fn answer(&self, client: &mut Client, topic: &str) -> Answer {
+        let is_name = |group: &&str| group.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte));
+        if client.groups.len() < MAXIMUM_GROUPS {
+            client.groups.extend(topic.strip_prefix(RETRY_PREFIX).filter(is_name).map(str::to_owned));
+        }
+        let answer = self.route(client, topic).await;
+        self.roster.put(client.address, client.follower());
+        answer
+    }
+
+    async fn route(&self, client: &mut Client, topic: &str) -> Answer {
         let until = Instant::now() + HOLD;
         loop {
             match self.attempt(client, topic, Instant::now() + PAUSE <= until).await {

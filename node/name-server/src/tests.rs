@@ -57,7 +57,7 @@ impl Instances for Rc<World> {
         let (master, slaves) = (Some(format!("{instance}:1").into()), [(1, format!("{instance}:2").into())].into());
         let broker = BrokerInfo { name: "a".into(), cluster: "c".into(), master, slaves };
         let entry = BrokerRoute { broker, read_queues: 4, write_queues: 3, permission, topic_sys_flag: 0 };
-        Ok(Arc::new(Route { topic: topic.into(), brokers: vec![entry], is_proxied: self.is_proxied.get() }))
+        Ok(Arc::new(Route { topic: topic.into(), brokers: vec![entry], is_proxied: self.is_proxied.get(), order: None }))
     }
 
     async fn end(&self, _: &Name, _: Queue) -> Result<i64, Failure> {
@@ -94,7 +94,7 @@ impl World {
 
     fn connect(self: &Rc<Self>, language: &'static str) -> Application {
         let (socket, served) = tokio::io::duplex(1 << 16);
-        let router = Router { instances: Rc::clone(self), source: name("qingdao") };
+        let router = Router::new(Rc::clone(self), name("qingdao"));
         let (client, list) = (Client::new(([127, 0, 0, 1], 1).into()), ["n1:9876".to_owned(), "n2:9876".to_owned()]);
         spawn_local(async move { connection::serve(served, client, &router, &list).await });
         Application { socket, language, received: BytesMut::new(), notices: 0 }
@@ -302,6 +302,26 @@ fn a_group_without_synced_offsets_stays() {
             let mut client = world.connect("JAVA");
             assert_eq!([client.route(retries).await, client.route(TOPIC).await], [expected; 2]);
         }
+    });
+}
+
+#[test]
+fn clients_are_reported_with_their_groups_up_to_a_limit() {
+    run(async |world| {
+        world.change(|link| link.spec.groups.exclude.push(Pattern::new("audit").unwrap()));
+        let router = Router::new(world, name("qingdao"));
+        let ask = async |port, topic: &str| router.answer(&mut Client::new(([127, 0, 0, 1], port).into()), topic).await;
+        for (port, topic) in (1..).zip([TOPIC, "%RETRY%\x1b", "%RETRY%audit", "%RETRY%billing"]) {
+            ask(port, topic).await;
+        }
+        let report = router.roster.report(&router.source);
+        let clients: Vec<_> = report.clients.iter().map(|client| json!([client.groups, client.stays])).collect();
+        assert_eq!(json!(clients), json!([[[], false], [[], true], [["audit"], true], [["billing"], false]]));
+        assert!(!report.has_more);
+        for port in 0..2_000 {
+            ask(port, &format!("%RETRY%group{port}")).await;
+        }
+        assert!(router.roster.report(&router.source).has_more);
     });
 }
 

@@ -38,6 +38,7 @@ pub(crate) mod clock;
 pub(crate) mod cold_reads;
 mod delayed;
 pub(crate) mod dispatch;
+pub(crate) mod following;
 pub(crate) mod group;
 mod identity;
 pub(crate) mod index;
@@ -49,6 +50,7 @@ pub(crate) mod rights;
 pub(crate) mod send;
 mod time_search;
 pub(crate) mod topic;
+pub(crate) mod transactions;
 
 /// Interval at which [`Client::close`] checks for sends in flight.
 const CLOSE_STEP: Duration = Duration::from_millis(5);

@@ -248,7 +248,7 @@ mod tests {
             permission: Permission::READ_WRITE,
             topic_sys_flag: 0,
         };
-        Route { topic: "t".into(), brokers: vec![entry], is_proxied: false }
+        Route { topic: "t".into(), brokers: vec![entry], is_proxied: false, order: None }
     }
 
     #[test]

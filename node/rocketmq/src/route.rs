@@ -55,6 +55,8 @@ pub struct Route {
     pub brokers: Vec<BrokerRoute>,
     /// True if a proxy answers under the names of the brokers.
     pub is_proxied: bool,
+    /// `orderTopicConf`, as `BROKER:QUEUES;...`. Producers then use these queues, whatever their permission.
+    pub order: Option<String>,
 }
 
 /// One broker of a route.
@@ -163,7 +165,8 @@ impl Route {
         }
         brokers.sort_by(|a, b| a.broker.name.cmp(&b.broker.name));
         brokers.dedup_by(|a, b| a.broker.name == b.broker.name);
-        Ok(Self { topic: topic.into(), brokers, is_proxied: false })
+        let order = text(value, "orderTopicConf").ok().map(str::to_owned);
+        Ok(Self { topic: topic.into(), brokers, is_proxied: false, order })
     }
 }
 
@@ -254,8 +257,9 @@ mod tests {
             "queueDatas": [
                 {"brokerName": "a", "readQueueNums": 2, "writeQueueNums": 1, "perm": 6, "topicSysFlag": 0},
                 {"brokerName": "b", "readQueueNums": 1, "writeQueueNums": 4, "perm": 4}],
-            "filterServerTable": {}}))
+            "filterServerTable": {}, "orderTopicConf": "b:4;a:1"}))
         .unwrap();
+        assert_eq!(route.order.as_deref(), Some("b:4;a:1"));
         let names: Vec<_> = route.brokers.iter().map(|entry| &*entry.broker.name).collect();
         assert_eq!(names, ["a", "b"]);
         let b = &route.broker("b").unwrap().broker;

@@ -23,7 +23,8 @@ pub(super) fn bind(config: &NodeConfig) -> Result<Option<Bound>, Error> {
 pub(super) fn start(background: &Background, bound: Option<Bound>) {
     let Some(Bound(listener, settings)) = bound else { return };
     background.keep(table::NAME_SERVER, move |on| {
-        let node = Node { view: on.cluster.watch(), lease: on.lease, instances: on.instances };
+        let node =
+            Node { view: on.cluster.watch(), lease: on.lease, instances: on.instances, board: on.everywhere.nodes };
         causeway_name_server::serve(Arc::clone(&listener), settings.clone(), node)
     });
 }

@@ -3,8 +3,9 @@
 //! A node measures its own values on every request, and keeps the last report of each other node. Only failover rules
 //! base a decision on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::{PoisonError, RwLock};
 
 use causeway_api::node_figures::{NodeFigures, NodeLiveness};
@@ -29,6 +30,33 @@ pub struct NodeReport {
     /// The leader's knowledge about every node. Empty on other nodes.
     pub known: BTreeMap<NodeId, LeaderKnowledge>,
     pub observations: Observations,
+    /// False for nodes of releases that do not report [`Self::followers`].
+    pub reports_followers: bool,
+    /// `None` if the node is no name server.
+    pub followers: Option<Followers>,
+}
+
+/// Clients that are connected to a node's name server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Followers {
+    /// The instance whose name servers the node replaces.
+    pub instance: Name,
+    /// True if the list is cut off.
+    pub has_more: bool,
+    /// Equal clients of one host are listed once.
+    pub clients: Vec<Follower>,
+}
+
+/// A client that has asked a node for a route.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Follower {
+    pub ip: IpAddr,
+    /// `JAVA`, `CPP` or `OTHER`.
+    pub language: String,
+    /// Groups whose retry topics it asked for. Producers, and consumers that broadcast or pull, ask for none.
+    pub groups: BTreeSet<String>,
+    /// True if it stays at the source, because no link syncs one of its groups.
+    pub stays: bool,
 }
 
 /// Whether an instance answers a node.
@@ -50,6 +78,7 @@ pub struct NodeBoard {
     me: NodeId,
     measure: Measure,
     observations: RwLock<Observations>,
+    followers: RwLock<Option<Followers>>,
     reported: RwLock<BTreeMap<NodeId, NodeReport>>,
 }
 
@@ -57,13 +86,19 @@ impl NodeBoard {
     /// Starts with this node only. `measure` is called for each report and must not block.
     #[must_use]
     pub fn new(me: NodeId, measure: Measure) -> Self {
-        Self { me, measure, observations: RwLock::default(), reported: RwLock::default() }
+        Self { me, measure, observations: RwLock::default(), followers: RwLock::default(), reported: RwLock::default() }
     }
 
     #[must_use]
     pub fn own(&self) -> NodeReport {
         let observations = self.observations.read().unwrap_or_else(PoisonError::into_inner).clone();
-        NodeReport { observations, ..(self.measure)() }
+        let followers = self.followers.read().unwrap_or_else(PoisonError::into_inner).clone();
+        NodeReport { observations, reports_followers: true, followers, ..(self.measure)() }
+    }
+
+    /// Sets the clients of this node's name server.
+    pub fn set_followers(&self, followers: Followers) {
+        *self.followers.write().unwrap_or_else(PoisonError::into_inner) = Some(followers);
     }
 
     /// Sets what this node has observed.
@@ -138,5 +173,6 @@ mod tests {
         let report: NodeReport = serde_json::from_value(reported).unwrap();
         assert_eq!((report.figures.term, report.figures.lease), (7, LeaseState::Held));
         assert_eq!(report.figures.relay, RelayFigures::default());
+        assert!(!report.reports_followers);
     }
 }

@@ -1,0 +1,164 @@
+//! Transactions that a broker has neither committed nor rolled back.
+//!
+//! A broker stores half messages in one queue, and the offsets of decided ones in another. Its checker commits how far
+//! it has come in both, and stores an undecided message again when it passes it (`TransactionalMessageServiceImpl`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use super::Client;
+use super::broker::if_supported;
+use super::index::UNIQUE_KEY;
+use super::pull::{Pull, PullRequest};
+use crate::error::Error;
+use crate::route::Queue;
+use crate::wire::record::Record;
+
+const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
+const DECISION_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
+const CHECKER_GROUP: &str = "CID_RMQ_SYS_TRANS";
+
+/// Maximum number of reads of each queue.
+const MAXIMUM_READS: usize = 64;
+
+/// Maximum number of decisions in memory.
+const MAXIMUM_DECISIONS: usize = 1 << 20;
+
+/// Undecided half messages of one broker.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OpenTransactions {
+    /// Numbers by the full name of the topic that they were sent to.
+    pub by_topic: BTreeMap<String, u64>,
+    /// True if not everything was read. The numbers can then be too low or too high.
+    pub is_cut_off: bool,
+}
+
+impl Client {
+    /// Open transactions at a broker's master; `None` if it does not permit reading them. Brokers of 5.x record a
+    /// decision up to three seconds late, and it counts as open until then.
+    ///
+    /// # Errors
+    /// [`Error`] if the broker does not respond.
+    pub async fn open_transactions(&self, broker: &str) -> Result<Option<OpenTransactions>, Error> {
+        if_supported(self.administration().count_transactions(broker).await)
+    }
+
+    async fn count_transactions(&self, broker: &str) -> Result<OpenTransactions, Error> {
+        let [halves, decisions] =
+            [HALF_TOPIC, DECISION_TOPIC].map(|topic| Queue { topic: topic.into(), broker: broker.into(), id: 0 });
+        let unchecked = self.unchecked(&halves).await?;
+        let mut tally = Tally::default();
+        if !unchecked.is_empty() {
+            self.read_into(&mut tally, &decisions, self.unchecked(&decisions).await?).await?;
+            self.read_into(&mut tally, &halves, unchecked).await?;
+        }
+        Ok(tally.open)
+    }
+
+    /// Offsets that the broker's checker has not passed.
+    async fn unchecked(&self, queue: &Queue) -> Result<Range<i64>, Error> {
+        // By name, because brokers of 4.9 create these topics late.
+        let (first, end) = self.bounds_by_name(queue).await?;
+        if end <= first.max(0) {
+            return Ok(0..0);
+        }
+        let checked = self.group_offset(queue, CHECKER_GROUP).await?.unwrap_or(first);
+        // Read again, because the checker may have stored messages again since.
+        Ok(checked.max(first)..self.maximum_offset(queue).await?)
+    }
+
+    async fn read_into(&self, tally: &mut Tally, queue: &Queue, mut unread: Range<i64>) -> Result<(), Error> {
+        let is_half = &*queue.topic == HALF_TOPIC;
+        for _ in 0..MAXIMUM_READS {
+            let Some(offset) = unread.clone().find(|offset| !is_half || !tally.decided.contains(offset)) else {
+                return Ok(());
+            };
+            let request = PullRequest { offset, maximum_messages: 32, wait: Duration::ZERO };
+            let Pull::Found { records, next_offset, .. } = self.pull_from_master(queue, &request).await? else { break };
+            for record in records.iter().filter(|record| unread.contains(&record.queue_offset)) {
+                if is_half { tally.count(record) } else { tally.decide(&record.body) }
+            }
+            unread.start = next_offset;
+        }
+        tally.open.is_cut_off |= !unread.is_empty();
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct Tally {
+    decided: BTreeSet<i64>,
+    /// Unique keys of the counted messages. One that is being checked is stored twice.
+    counted: BTreeSet<Vec<u8>>,
+    open: OpenTransactions,
+}
+
+impl Tally {
+    /// Takes offsets that are separated by commas.
+    fn decide(&mut self, body: &[u8]) {
+        let room = MAXIMUM_DECISIONS.saturating_sub(self.decided.len());
+        let mut offsets = body.split(|byte| *byte == b',').filter_map(number);
+        self.decided.extend(offsets.by_ref().take(room));
+        self.open.is_cut_off |= offsets.next().is_some();
+    }
+
+    fn count(&mut self, half: &Record) {
+        // A message that is immune to checks is stored again, and decided under its first offset.
+        let first = half.property("TRAN_PREPARED_QUEUE_OFFSET").and_then(number);
+        let is_decided = first.into_iter().chain([half.queue_offset]).any(|offset| self.decided.contains(&offset));
+        if !is_decided && half.property(UNIQUE_KEY).is_none_or(|key| self.counted.insert(key.to_vec())) {
+            let topic = String::from_utf8_lossy(half.property("REAL_TOPIC").unwrap_or_default());
+            *self.open.by_topic.entry(topic.into_owned()).or_default() += 1;
+        }
+    }
+}
+
+fn number(text: &[u8]) -> Option<i64> {
+    std::str::from_utf8(text).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn half(queue_offset: i64, properties: &str) -> Record {
+        let host = ([127, 0, 0, 1], 1).into();
+        Record {
+            queue_id: 0,
+            flag: 0,
+            queue_offset,
+            physical_offset: 0,
+            sys_flag: 0,
+            born_timestamp: 0,
+            born_host: host,
+            store_timestamp: 0,
+            store_host: host,
+            reconsume_times: 0,
+            prepared_transaction_offset: 0,
+            body_crc: 0,
+            body: bytes::Bytes::new(),
+            topic: HALF_TOPIC.into(),
+            properties: properties.replace('=', "\x01").replace(';', "\x02").into(),
+        }
+    }
+
+    #[test]
+    fn each_undecided_transaction_counts_once() {
+        let mut tally = Tally::default();
+        tally.decide(b"0,2,");
+        tally.decide(b"3");
+        for (offset, properties) in [
+            (1, "UNIQ_KEY=A;REAL_TOPIC=orders;"),
+            (2, "UNIQ_KEY=B;REAL_TOPIC=orders;"),
+            (3, "UNIQ_KEY=C;REAL_TOPIC=stock;"),
+            (4, "UNIQ_KEY=A;REAL_TOPIC=orders;"),
+            (5, "UNIQ_KEY=D;REAL_TOPIC=orders;TRAN_PREPARED_QUEUE_OFFSET=0;"),
+            (6, "UNIQ_KEY=E;REAL_TOPIC=refunds;"),
+        ] {
+            tally.count(&half(offset, properties));
+        }
+        let by_topic = [("orders".to_owned(), 1), ("refunds".to_owned(), 1)].into();
+        assert_eq!(tally.open, OpenTransactions { by_topic, is_cut_off: false });
+    }
+}
