@@ -53,9 +53,9 @@ groups:
           summary: "{{ $labels.link }} is not ready for a failover: {{ $labels.check }}"
           description: "causeway link readiness {{ $labels.link }} says why, and what to do."
 
-      # Settings and objectives have alerts of their own. No command ends the warning about buses.
+      # Settings and objectives have alerts of their own. No command ends the warnings about the others.
       - alert: CausewayLinkAtRisk
-        expr: max by (link, check) (causeway_link_check{verdict="at_risk",check!~"settings|objective|buses"}) > 0
+        expr: max by (link, check) (causeway_link_check{verdict="at_risk",check!~"settings|objective|buses|clients|transactions"}) > 0
         for: 1h
         labels: { severity: ticket }
         annotations:

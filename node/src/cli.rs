@@ -31,6 +31,7 @@ pub mod instance_change;
 pub mod interrupt;
 pub mod language;
 pub mod link;
+pub mod link_clients;
 pub mod link_drift;
 pub mod link_drill;
 pub mod link_limit;

@@ -20,8 +20,12 @@ async function linkWithStandby(user) {
   await user.page.getByRole("row", { name: /^billing qingdao/ }).waitFor();
   await user.check();
 
-  await ask("change a group");
   await user.follow("Drift");
+  await user.sees("larger messages are refused");
+  await ask("raise the limit");
+  await ask("change a group");
+  await user.press("Check again");
+  await user.sees(/retryMaxTimes/);
   await user.press("Align");
   await user.confirm("Align", /takes over from qingdao/);
   await user.sees("Aligned:");
@@ -37,6 +41,10 @@ async function linkWithStandby(user) {
   await user.press("End the drill");
   await user.submit({}, "End the drill", /billing/);
   await user.sees("No drill is under way.");
+
+  await user.follow("Clients");
+  await user.sees(/No client was found|Follows a move/i);
+  await user.check();
 
   await user.follow("Failover readiness");
   await user.sees(/hohhot is (not )?ready to take over/);

@@ -321,7 +321,10 @@ pub struct Link {
 extensions! {
     StreamOptionsExtensions {}
     LinkSpecExtensions {}
-    LinkExtensions {}
+    LinkExtensions {
+        /// Time at which the primary last changed.
+        701 => moved_at: Option<Timestamp>,
+    }
 }
 
 impl Link {

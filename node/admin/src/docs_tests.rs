@@ -58,6 +58,8 @@ fn check(name: &str, example: &str) -> Result<(), String> {
         "SitePreview" => same::<causeway_api::site::SitePreview>(example),
         "GroupView" => same::<GroupView>(example),
         "Readiness" => same::<Readiness>(example),
+        "ClientList" => same::<causeway_api::clients::ClientList>(example),
+        "MovePlan" => same::<causeway_api::operation::MovePlan>(example),
         "Exposure" => same::<Exposure>(example),
         "Drift" => same::<Drift>(example),
         "Alignment" => same::<Alignment>(example),
@@ -100,7 +102,7 @@ fn every_example_is_its_type() {
         assert_eq!(check(name, example), Ok(()), "{name}");
         seen.insert(name);
     }
-    assert_eq!(seen.len(), 49, "{seen:?}");
+    assert_eq!(seen.len(), 51, "{seen:?}");
     assert!(!PAGE.contains("```json\n"), "a block without a type is not checked");
 }
 

@@ -13,7 +13,7 @@
 //! 7. [`server`]: routes, page, address, and the check of every request
 //!
 //! The API makes no decisions: it validates requests, proposes commands, and shows committed state and measurements. It
-//! never logs a secret, returns a new one only once, and a GET never changes anything.
+//! never logs a secret, returns a new one only once, and a GET changes nothing but the topic of probes.
 
 mod audit_record;
 mod buses;

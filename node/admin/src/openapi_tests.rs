@@ -10,6 +10,7 @@ use causeway_api::bus_event::{CancelReplay, EventQuery, EventView, PutEventsAnsw
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret, TargetType};
 use causeway_api::bus_source::PutSource;
 use causeway_api::change::{ChangeQuery, ListQuery};
+use causeway_api::clients::ClientList;
 use causeway_api::drift::{AlignQuery, Alignment, Drift, DriftQuery};
 use causeway_api::drill::{Drill, EndDrillQuery, StartDrill};
 use causeway_api::failure::{FailureList, ReplayAnswer, ReplayRequest};
@@ -18,7 +19,7 @@ use causeway_api::link::{CreateLink, DeleteLinkQuery, Divergence, Exposure, Grou
 use causeway_api::message::{MessageList, MessagePlace, MessageQuery, MessageTrace};
 use causeway_api::network::{NetworkView, PutNetwork};
 use causeway_api::node::BackupQuery;
-use causeway_api::operation::{FailoverQuery, SwitchoverQuery};
+use causeway_api::operation::{FailoverQuery, MovePlan, SwitchoverQuery};
 use causeway_api::overview::{HistoryQuery, Overview, OverviewQuery};
 use causeway_api::partition::{ResolveQuery, RetireQueuesQuery, RetiredQueues};
 use causeway_api::preview::{Preview, PreviewAnswer};
@@ -270,14 +271,16 @@ fn links(book: &mut Book) {
         let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, LinkView, ChangePlan));
         book.add(&format!("POST /v1/links/NAME:{verb}"), query, 200, answers);
     }
-    let (query, answers) = (book.query::<SwitchoverQuery>(), answers!(book, LinkView, ChangePlan));
+    let (query, answers) = (book.query::<SwitchoverQuery>(), answers!(book, LinkView, MovePlan));
     book.add("POST /v1/links/NAME:switchover", query, 200, answers);
-    let (query, answers) = (book.query::<FailoverQuery>(), answers!(book, LinkView, ChangePlan));
+    let (query, answers) = (book.query::<FailoverQuery>(), answers!(book, LinkView, MovePlan));
     book.add("POST /v1/links/NAME:failover", query, 200, answers);
     let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, LinkView, ChangePlan));
     book.add("POST /v1/links/NAME:abort", query, 200, answers);
     let answers = answers!(book, Readiness);
     book.add("GET /v1/links/NAME/readiness", Parts::default(), 200, answers);
+    let answers = answers!(book, ClientList);
+    book.add("GET /v1/links/NAME/clients", Parts::default(), 200, answers);
     let answers = answers!(book, Exposure);
     book.add("GET /v1/links/NAME/exposure", Parts::default(), 200, answers);
     let (query, answers) = (book.query::<DriftQuery>(), answers!(book, Drift));

@@ -90,10 +90,6 @@ impl Member {
     pub fn unknown(node: NodeId) -> Self {
         Self { node, role: None, connection: None }
     }
-
-    pub(crate) fn is_unreachable(&self) -> bool {
-        self.connection.as_deref().is_some_and(|connection| connection != "connected")
-    }
 }
 
 /// Reason why a backup failed. Nothing was changed.

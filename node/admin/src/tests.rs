@@ -86,7 +86,8 @@ impl Membership for FakeCluster {
     }
 
     fn unreachable(&self) -> BTreeSet<NodeId> {
-        self.members().iter().filter(|member| member.is_unreachable()).map(|member| member.node).collect()
+        let is_away = |member: &Member| member.connection.as_deref().is_some_and(|state| state != "connected");
+        self.members().into_iter().filter(is_away).map(|member| member.node).collect()
     }
 }
 

@@ -20,6 +20,7 @@ pub mod bus_event;
 pub mod bus_rule;
 pub mod bus_source;
 pub mod change;
+pub mod clients;
 pub mod drift;
 pub mod drill;
 pub mod error;

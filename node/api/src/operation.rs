@@ -44,17 +44,13 @@ pub struct SwitchoverQuery {
     #[serde(default)]
     pub dry_run: bool,
     /// Time for which producers may use old routes, in seconds, 0 to 3,600: clients ask for routes every
-    /// 30 s by default.
-    #[serde(default = "usual_route_seconds")]
-    pub route_seconds: u32,
+    /// 30 s by default. If it is left out: 0 where all clients follow, otherwise 60.
+    #[serde(default)]
+    pub route_seconds: Option<u32>,
     /// Users of the instance that producers leave, separated by commas: its access control keeps them from sending to
     /// topics of the link until producers are to come back.
     #[serde(default)]
     pub fence_users: String,
-}
-
-pub(crate) fn usual_route_seconds() -> u32 {
-    60
 }
 
 /// Query of `POST /v1/links/NAME:failover`.
@@ -70,4 +66,32 @@ pub struct FailoverQuery {
     /// Also where the instance that is left still answers: what was not copied from it yet is lost.
     #[serde(default)]
     pub force: bool,
+}
+
+/// The answer to the dry run of a switchover or failover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MovePlan {
+    /// True, because nothing was moved.
+    pub dry_run: bool,
+    /// One sentence for each effect, for people.
+    pub effects: Vec<String>,
+    /// Time for which the move would wait for producers with old routes, in seconds.
+    pub route_seconds: u32,
+    /// Age of the oldest message that would be missing at the new primary, in seconds; none if it is not known.
+    pub lost_seconds: Option<u64>,
+    /// Effect on clients that follow; none if there are none, or if something would hold the move up.
+    pub followers: Option<FollowerCost>,
+}
+
+/// Upper bounds for clients that follow with default settings, in seconds. They leave out those that the plan names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FollowerCost {
+    /// Time in which a producer cannot send.
+    pub producer_pause_seconds: u64,
+    /// Time by which a message reaches its consumer late.
+    pub consumer_pause_seconds: u64,
+    /// A group may get the messages of this time again.
+    pub repeated_seconds: u64,
 }

@@ -22,11 +22,14 @@ pub struct Readiness {
     pub rpo_seconds: Option<f64>,
     /// Messages that would be lost; none where a stream does not know.
     pub lag_messages: Option<u64>,
-    /// Estimated time from the failover until the standby takes producers, in seconds, after the time that its
-    /// brokers take to answer now. None where they do not answer.
+    /// Estimated time from the failover until producers send to the standby, in seconds. Includes the time that
+    /// following clients take to notice. None if the standby could not take over.
     pub rto_seconds: Option<f64>,
-    /// Subject of the check.
+    /// Result of each check.
     pub checks: Vec<Check>,
+    /// What no check covers.
+    #[serde(default)]
+    pub unchecked: Vec<String>,
 }
 
 /// Rating of a check.
@@ -46,8 +49,8 @@ pub enum Verdict {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Check {
-    /// What: `copying`, `topics`, `copies`, `standby`, `settings`, `consumers`, `delayed`, `decision`,
-    /// `rehearsal`, or `objective`, `rule` and `buses` if the link has them.
+    /// What: `copying`, `topics`, `copies`, `standby`, `settings`, `consumers`, `clients`, `transactions`, `delayed`,
+    /// `decision`, `rehearsal`, or `objective`, `rule`, `routes` and `buses` if the link has them.
     pub subject: String,
     /// Its rating.
     pub verdict: Verdict,

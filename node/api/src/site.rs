@@ -8,7 +8,7 @@ use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Side, SiteSpec, SiteSpecExtensions};
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{OperationView, usual_route_seconds};
+use crate::operation::OperationView;
 use crate::readiness::{Readiness, Verdict};
 
 /// Default time for which a failover waits for the links of a stage, in seconds.
@@ -153,9 +153,10 @@ pub struct MoveSiteQuery {
     /// Links to leave out, separated by commas.
     #[serde(default)]
     pub skip: String,
-    /// Of a switchover: time for which producers may use old routes, in seconds, 0 to 3,600.
-    #[serde(default = "usual_route_seconds")]
-    pub route_seconds: u32,
+    /// Of a switchover: time for which producers may use old routes, in seconds, 0 to 3,600. If it is left out: 0
+    /// where all clients of all links follow, otherwise 60.
+    #[serde(default)]
+    pub route_seconds: Option<u32>,
     /// Of a failover: time for which it waits for the links of a stage, in seconds, 1 to 3,600.
     #[serde(default = "usual_stage_seconds")]
     pub stage_seconds: u32,
@@ -264,7 +265,7 @@ pub struct LinkPreview {
     pub state: MoveState,
     /// Reason why it is blocked, or the first topic that would delay it.
     pub why: Option<String>,
-    /// Of a failover: how old what would be lost is at most, in seconds; none where that is not known.
+    /// Age of the oldest message that would be missing, in seconds; none where that is not known.
     pub lost_seconds: Option<u64>,
 }
 

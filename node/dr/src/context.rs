@@ -17,6 +17,7 @@ use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::node::NodeBoard;
 use causeway_runtime::telemetry::RateHistory;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::links::board::LinkBoard;
 
@@ -62,6 +63,26 @@ pub trait Committer {
         before: &Value,
         after: &Value,
     ) -> impl Future<Output = Result<(), Self::Error>>;
+}
+
+/// The side from which a link is examined.
+#[derive(Debug, Clone, Copy)]
+pub struct Asker<'a> {
+    /// The committed state.
+    pub whole: &'a State,
+    /// The part of it that the user may see.
+    pub view: &'a State,
+    /// False if the user must not learn of buses, producers, and groups outside the link.
+    pub sees_everything: bool,
+    /// Lists of clients from before this time are made anew.
+    pub since: Instant,
+}
+
+impl<'a> Asker<'a> {
+    #[must_use]
+    pub fn now(whole: &'a State, view: &'a State, sees_everything: bool) -> Self {
+        Self { whole, view, sees_everything, since: Instant::now() }
+    }
 }
 
 #[derive(Clone)]

@@ -9,30 +9,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::LinkId;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::clock;
-use causeway_replication::request_error::code_of;
 use causeway_runtime::status::node::Observation;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use self::evidence::Evidence;
 use crate::context::{Committer, Context};
-use crate::links::client_and_masters;
+use crate::links::liveness::{answering_brokers, is_silence};
 use crate::plan::failover::Findings;
 use crate::readiness::objective::Loss;
 use crate::summary::surveys;
 
 /// Interval between requests to an instance, and between evaluations.
 const INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time within which an instance must respond.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Name under which the audit trail shows these failovers.
 pub const USER: &str = "failover-rule";
@@ -87,16 +82,8 @@ fn ruled(view: &State) -> impl Iterator<Item = &Link> {
 /// Returns the instance, the start of the request, and whether no broker answered. A refusal is an answer.
 async fn probe(context: &Context, instance: Name) -> (Name, Instant, bool) {
     let began = Instant::now();
-    let is_silence = |code| matches!(code, ErrorCode::Unreachable | ErrorCode::TimedOut);
-    let is_silent = async {
-        let (client, masters) = match client_and_masters(&context.instances, &instance).await {
-            Ok(found) => found,
-            Err(failure) => return is_silence(failure.code),
-        };
-        let answers: FuturesUnordered<_> = masters.iter().map(|master| client.broker_runtime(master)).collect();
-        answers.all(|answer| std::future::ready(answer.is_err_and(|error| is_silence(code_of(&error))))).await
-    };
-    let is_silent = timeout(REQUEST_TIMEOUT, is_silent).await.unwrap_or(true);
+    let answering = answering_brokers(&context.instances, &context.cluster.view(), &instance).await;
+    let is_silent = answering.as_ref().is_err_and(is_silence);
     (instance, began, is_silent)
 }
 

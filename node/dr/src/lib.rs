@@ -3,12 +3,13 @@
 //! Each module uses only those above it in this list:
 //!
 //! 1. [`links`]: background work at the instances, and the steps of a switchover or failover
-//! 2. [`context`]; [`summary`] and [`group_list`], which describe a link
+//! 2. [`context`]; [`summary`], [`group_list`] and [`clients`], which describe a link
 //! 3. [`readiness`], and the [`plan`] of a move
 //! 4. [`sites`], [`failover_rule`], [`settings_sync`], [`monitor`]
 //!
 //! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
 
+pub mod clients;
 pub mod context;
 pub mod failover_rule;
 pub mod group_list;
@@ -17,6 +18,8 @@ pub mod monitor;
 pub mod plan;
 pub mod readiness;
 pub mod settings_sync;
+#[cfg(test)]
+mod simulation;
 pub mod sites;
 pub mod summary;
 pub mod text;

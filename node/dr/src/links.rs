@@ -9,13 +9,17 @@
 //!   [`offsets`] (writes offsets to the target), `failure_log`, [`drills`] (rehearse a
 //!   failover), `idle_groups` (consumers that have left and are still connected), [`stream_groups`] (groups that
 //!   show the progress of streams).
-//! - Both: `rounds` (repeats the work of each link, independently of the others), [`liveness`] (brokers that answer).
-//! - Failover: [`switchover_driver`] with `opening`, [`delayed`] (delayed messages), [`fence`] (blocks producers
-//!   through access control), [`standby`] (readiness), [`drift`] (settings that the standby lacks).
+//! - Both: `rounds` (repeats the work of each link, independently of the others), [`scope`] (its topics and brokers).
+//! - Checks: [`proof`] (could applications work at the standby?) with `routes`, [`primary`], `liveness` (brokers that
+//!   answer), [`drift`] (settings that the standby lacks), [`census`] (connected clients).
+//! - Moves: [`switchover_driver`] with `opening` and [`draining`], [`delayed`] (delayed messages), [`fence`] (blocks
+//!   producers through access control).
 
 pub mod board;
 pub mod bus_topics;
+pub mod census;
 pub mod delayed;
+pub mod draining;
 pub mod drift;
 pub mod drills;
 mod failure_log;
@@ -23,16 +27,19 @@ pub mod fence;
 mod group_creation;
 pub mod groups;
 mod idle_groups;
-pub mod liveness;
+pub(crate) mod liveness;
 pub(crate) mod offset_policy;
 pub mod offset_sync;
 pub mod offset_translator;
 pub mod offsets;
 mod opening;
 pub mod pops;
+pub mod primary;
+pub mod proof;
 mod rounds;
+mod routes;
+pub mod scope;
 mod shared_queues;
-pub mod standby;
 pub mod stream_groups;
 pub mod switchover_driver;
 pub mod topic_sync;
@@ -49,6 +56,9 @@ use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::Client;
 use causeway_runtime::connections::masters::client_masters;
 use causeway_runtime::connections::{ClientPool, Purpose};
+
+/// Number of concurrent requests to a broker during an operation.
+const CONCURRENCY: usize = 16;
 
 /// Like [`client_and_masters`], but fails if no broker has a master.
 pub(crate) async fn client_with_masters(

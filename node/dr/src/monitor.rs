@@ -18,11 +18,14 @@ use futures::stream::FuturesUnordered;
 use tokio::time::MissedTickBehavior;
 
 use self::results::{LinkMonitor, Measurement};
-use crate::context::Context;
-use crate::readiness::assess;
+use crate::context::{Asker, Context};
+use crate::readiness::{Assessment, assess};
 
 /// At most one check starts in this time.
 const TICK: Duration = Duration::from_secs(1);
+
+/// Age up to which the list of an instance's clients is used again.
+const CLIENTS_AGE: Duration = Duration::from_secs(60);
 
 /// Maximum number of checks in flight. Each request of a check has a timeout.
 const CONCURRENCY: usize = 4;
@@ -57,6 +60,8 @@ pub async fn keep_checking(context: Context, monitor: Arc<LinkMonitor>) {
 
 async fn measure(context: &Context, view: Arc<State>, link: Link) -> (LinkId, Measurement) {
     let began = Instant::now();
-    let (readiness, groups) = assess(context, &view, &view, &link, true).await;
+    let asker = Asker::now(&view, &view, true);
+    let asker = Asker { since: asker.since.checked_sub(CLIENTS_AGE).unwrap_or(asker.since), ..asker };
+    let Assessment { readiness, groups, .. } = assess(context, asker, &link).await;
     (link.id, Measurement { version: link.version, began, took: began.elapsed(), readiness, groups })
 }

@@ -2,15 +2,17 @@
 //!
 //! Each check is a pure function of its input. Only [`assess`] queries instances.
 
+pub(crate) mod applications;
 pub mod buses;
+mod instances;
 pub mod majority;
 pub mod objective;
-mod primary;
 pub(crate) mod rule;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use causeway_api::link::{GroupList, GroupView, LinkFigures};
+use causeway_api::link::{GroupList, GroupView};
 use causeway_api::readiness::{Check, Readiness, Verdict};
 use causeway_core::audit::Trail;
 use causeway_core::error_code::ErrorCode;
@@ -18,7 +20,6 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link};
 use causeway_core::name::Name;
 use causeway_core::run_state::RunState;
-use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_core::verified::Verified;
 use causeway_replication::clock;
@@ -26,14 +27,18 @@ use causeway_replication::gauge::PartitionFigures;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::StreamSurvey;
 
-use crate::context::Context;
+use self::objective::Loss;
+use crate::clients::{Clients, name_servers};
+use crate::context::{Asker, Context};
 use crate::group_list::groups;
-use crate::links::board::{Findings, KnownDrift};
 use crate::links::delayed::backlog;
 use crate::links::delayed::backlog::Waiting;
+use crate::links::drift::own_groups::keep_own_groups;
+use crate::links::drift::{self, Difference, Scope};
 use crate::links::offset_sync::keeps_groups;
-use crate::links::standby::{Standby, look};
-use crate::summary::{figures, findings, surveys};
+use crate::links::primary::{self, Primary};
+use crate::links::proof::{Proof, prove};
+use crate::summary::{findings, surveys};
 use crate::text::{counted, named};
 
 /// Maximum age of the last rehearsal, in days.
@@ -41,39 +46,56 @@ const REHEARSED_DAYS: i64 = 180;
 
 const DAY_MILLISECONDS: i64 = 86_400_000;
 
-/// Readiness of a link, and the consumer groups that were compared for it.
-pub type Assessment = (Readiness, Option<GroupList>);
+/// Readiness of a link, and what was found for it.
+#[derive(Debug)]
+pub struct Assessment {
+    pub readiness: Readiness,
+    /// None if no offsets are synced, or no instance answered.
+    pub groups: Option<GroupList>,
+    pub standby: Result<Proof, RequestError>,
+    pub primary: Result<Primary, RequestError>,
+    pub clients: Clients,
+}
 
-/// Runs all checks. `view` is the part of `whole` that the user may see.
-pub async fn assess(context: &Context, whole: &State, view: &State, link: &Link, sees_buses: bool) -> Assessment {
-    let instances = &context.instances;
-    let (closed, standby, consumers, waiting) = tokio::join!(
-        primary::closed(context, view, link),
-        look(instances, view, link),
-        groups(context, view, link),
-        backlog::look(instances, (&link.primary, link.standby()))
+/// Runs all checks afresh.
+pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessment {
+    let (instances, Asker { whole, view, .. }) = (&context.instances, asker);
+    // Boxed, because together they are too large for the stack of a request.
+    let (primary, standby, drift, consumers, clients, waiting) = tokio::join!(
+        Box::pin(primary::look(instances, whole, link)),
+        Box::pin(prove(instances, whole, link, link.standby())),
+        Box::pin(differences(context, asker, link)),
+        Box::pin(groups(context, view, link)),
+        Box::pin(Clients::of(context, asker, link)),
+        Box::pin(backlog::look(instances, (&link.primary, link.standby())))
     );
     let (now, findings) = (clock::now(), findings(context, view, link));
     let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
-    let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, &streams, now);
+    let Loss { rpo_seconds, lag_messages } = Loss::of(link, &streams, now).with(primary.as_ref().ok());
     let whole_standby = standby.as_ref().ok().filter(|standby| standby.away.is_empty());
-    let rto_seconds = whole_standby.map(|standby| standby.opens_within.as_secs_f64());
+    let name_servers = name_servers(context, whole, link);
+    let noticed = applications::noticed_within(whole, link, &name_servers);
+    let rto = whole_standby.filter(|standby| standby.problems.is_empty()).map(|standby| standby.opens_within + noticed);
+    let rto_seconds = rto.as_ref().map(Duration::as_secs_f64);
     let suspect = if whole_standby.is_some() { &link.primary } else { link.standby() };
     let compared = consumers.as_ref().ok().cloned();
     let mut checks = vec![
-        copying(link, &streams, suspect),
-        primary::add(topics(link, &findings, suspect), &link.primary, closed),
+        instances::with_unread(copying(link, &streams, suspect), link, primary.as_ref().ok()),
+        instances::topics(link, &findings, &primary, suspect),
         copies(&streams),
-        of_standby(link, standby),
-        settings(link, context.links.drift(link.id)),
+        instances::standby(link, &standby),
+        instances::settings(link, drift),
         of_consumers(link, consumers, suspect),
+        applications::clients(link, &clients),
+        applications::transactions(link, primary.as_ref().ok()),
         of_delayed(link, waiting),
         check("decision", majority::rate(&*context.cluster, view, link)),
         rehearsal(&whole.audit, link, now),
     ];
-    checks.extend(objective::check(link, &streams, rto_seconds, now));
+    checks.extend(objective::compare(link, rpo_seconds, rto_seconds));
+    checks.extend(applications::routes(whole, link, &name_servers));
     checks.extend(rule::check(context, view, link));
-    checks.extend(buses::check(view, link, sees_buses));
+    checks.extend(buses::check(view, link, asker.sees_everything));
     let readiness = Readiness {
         link: link.spec.name.clone(),
         at: now,
@@ -84,8 +106,26 @@ pub async fn assess(context: &Context, whole: &State, view: &State, link: &Link,
         lag_messages,
         rto_seconds,
         checks,
+        unchecked: applications::unchecked(link),
     };
-    (readiness, compared)
+    Assessment { readiness, groups: compared, standby, primary, clients }
+}
+
+/// Settings that differ, as far as the user may know of them.
+async fn differences(context: &Context, asker: Asker<'_>, link: &Link) -> Result<Vec<Difference>, RequestError> {
+    let (ends, mut found) = drift::look(&context.instances, asker.whole, link, Scope::Settings, &context.links).await?;
+    if !asker.sees_everything {
+        keep_own_groups(&ends, asker.view, link, &mut found).await?;
+    }
+    Ok(found.differences)
+}
+
+/// A check with these warnings, or with the sentence `otherwise` if there are none.
+fn warned(subject: &str, warnings: &[String], advice: String, otherwise: String) -> Check {
+    if warnings.is_empty() {
+        return check(subject, (Verdict::Ready, otherwise, None));
+    }
+    check(subject, (Verdict::AtRisk, warnings.join("; "), Some(advice)))
 }
 
 fn check(subject: &str, (verdict, message, advice): (Verdict, String, Option<String>)) -> Check {
@@ -184,22 +224,6 @@ fn is_or_are(count: usize, thing: &str) -> String {
     format!("{} {}", counted(count, thing), if count == 1 { "is" } else { "are" })
 }
 
-/// Checks that the link follows every selected topic.
-fn topics(link: &Link, findings: &Findings, suspect: &Name) -> Check {
-    let reported = match (&findings.failure, findings.left_out.first_key_value()) {
-        (Some(RequestError { why, .. }), _) => {
-            let message = format!("new topics are not found now: {why}");
-            (Verdict::AtRisk, message, Some(format!("causeway instance test {suspect}")))
-        }
-        (None, Some((topic, why))) => {
-            let message = format!("{} left out; {topic}: {why}", is_or_are(findings.left_out.len(), "selected topic"));
-            (Verdict::AtRisk, message, Some(format!("causeway link show {}", link.spec.name)))
-        }
-        (None, None) => (Verdict::Ready, "every selected topic is followed".to_owned(), None),
-    };
-    check("topics", reported)
-}
-
 /// Checks that verification found no differences between copies and their sources.
 fn copies(streams: &[StreamSurvey<'_>]) -> Check {
     let mut compared = 0_u64;
@@ -223,56 +247,6 @@ fn copies(streams: &[StreamSurvey<'_>]) -> Check {
         (Verdict::Ready, format!("{compared} compared with their copies, and nothing differs"), None)
     };
     check("copies", reported)
-}
-
-/// Checks that the standby has the settings of the primary.
-fn settings(link: &Link, drift: Option<KnownDrift>) -> Check {
-    let advice = || Some(format!("causeway link drift {}", link.spec.name));
-    let reported = match drift.map(|drift| drift.len()) {
-        None => (Verdict::AtRisk, "this node has not compared the settings yet".to_owned(), advice()),
-        Some(0) => (Verdict::Ready, format!("{} has the settings of {}", link.standby(), link.primary), None),
-        Some(count) => (Verdict::AtRisk, format!("{} at {}", differs(count), link.standby()), advice()),
-    };
-    check("settings", reported)
-}
-
-fn differs(count: usize) -> String {
-    format!("{} differ{}", counted(count, "setting"), if count == 1 { "s" } else { "" })
-}
-
-/// Checks that all brokers of the standby respond, have all topics and reject producers.
-fn of_standby(link: &Link, found: Result<Standby, RequestError>) -> Check {
-    let name = link.standby();
-    let reported = match found {
-        Err(RequestError { why, .. }) => (
-            Verdict::NotReady,
-            format!("{name} could not take over: {why}"),
-            Some(format!("causeway instance test {name}")),
-        ),
-        Ok(Standby { away, .. }) if !away.is_empty() => {
-            let brokers = named(away.iter().map(|(broker, why)| format!("{broker} ({why})")));
-            let message = format!("{} of {name} cannot take over: {brokers}", counted(away.len(), "broker"));
-            (Verdict::NotReady, message, Some(format!("causeway instance test {name}")))
-        }
-        Ok(Standby { missing, .. }) if !missing.is_empty() => {
-            let message = format!("{} missing at {name}: {}", is_or_are(missing.len(), "topic"), named(missing));
-            (Verdict::NotReady, message, Some(format!("causeway link show {}", link.spec.name)))
-        }
-        Ok(Standby { open, .. }) if link.is_closed(name) && !open.is_empty() => {
-            let message = format!("producers can write to {} at {name}: {}", counted(open.len(), "topic"), named(open));
-            let advice = format!(
-                "if you opened them because {} is lost: causeway link failover {} --to {name}; otherwise take the \
-                 write permission from them",
-                link.primary, link.spec.name
-            );
-            (Verdict::AtRisk, message, Some(advice))
-        }
-        Ok(Standby { topics, .. }) => {
-            let state = if link.is_closed(name) { " and closed to producers" } else { "" };
-            (Verdict::Ready, format!("{name} answers; {} there{state}", is_or_are(topics, "topic")), None)
-        }
-    };
-    check("standby", reported)
 }
 
 /// Checks that consumers could continue at their current offsets. `suspect` is the instance to test if one does not
@@ -327,7 +301,7 @@ fn of_delayed(link: &Link, waiting: Result<Waiting, RequestError>) -> Check {
             (Verdict::AtRisk, format!("how many messages wait for their time at {primary} is not known: {why}"), None)
         }
         Ok(Waiting { messages: None, .. }) => {
-            (Verdict::Ready, format!("{primary} does not tell how many messages wait for their time"), None)
+            (Verdict::AtRisk, format!("{primary} does not tell how many messages wait for their time"), None)
         }
         Ok(Waiting { messages: Some(0), .. }) => {
             (Verdict::Ready, format!("no message waits for its time at {primary}"), None)
@@ -355,13 +329,16 @@ fn rehearsal(trail: &Trail, link: &Link, now: Timestamp) -> Check {
     let last = trail.records().rev().find(|record| {
         is_rehearsal(&record.request.action) && record.request.subject == name.as_str() && record.result == "done"
     });
-    let days = last.map(|last| now.0.saturating_sub(last.at.0).max(0) / DAY_MILLISECONDS);
+    // Earlier releases stored only the first move. A switchover that was aborted is none.
+    let first = link.both_ways_since.filter(|since| *since != link.created_at);
+    let last = link.extensions.moved_at.or(link.both_ways_since.and(last).map(|record| record.at)).or(first);
+    let days = last.map(|last| now.0.saturating_sub(last.0).max(0) / DAY_MILLISECONDS);
     let advice = || Some(format!("causeway link switchover {name} --to {} --dry-run", link.standby()));
     let reported = match days {
         _ if link.spec.direction == Direction::TwoWay => {
             (Verdict::Ready, "both instances take producers: there is nothing to switch".to_owned(), None)
         }
-        None => (Verdict::AtRisk, "the audit trail knows of no switchover".to_owned(), advice()),
+        None => (Verdict::AtRisk, "the link has never been switched".to_owned(), advice()),
         Some(days) if days > REHEARSED_DAYS => {
             (Verdict::AtRisk, format!("the last switchover was {days} days ago"), advice())
         }
@@ -376,35 +353,16 @@ fn rehearsal(trail: &Trail, link: &Link, now: Timestamp) -> Check {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
 
-    use causeway_core::error_code::ErrorCode;
+    use causeway_core::command::{CURRENT_VERSION, Command};
+    use causeway_core::operation::OperationKind;
     use causeway_core::partition::PartitionId;
+    use causeway_core::state::State;
     use causeway_runtime::status::StatusBoard;
     use causeway_runtime::status::survey::survey;
 
     use super::*;
-    use causeway_test_support::two_streams::{name, two_streams, with_a_link};
-
-    #[test]
-    fn the_standby_has_to_be_there_whole_and_closed() {
-        let view = with_a_link();
-        let link = &view.links[&name("dr")];
-        let sound = Standby { topics: 2, ..Standby::default() };
-        let some = BTreeSet::from(["orders".to_owned()]);
-        let away = RequestError { code: ErrorCode::Unreachable, why: "no broker answers".to_owned() };
-        let half = BTreeMap::from([("broker-b".to_owned(), "it has no master".to_owned())]);
-        for (found, expected) in [
-            (Ok(sound.clone()), Verdict::Ready),
-            (Ok(Standby { open: some.clone(), ..sound.clone() }), Verdict::AtRisk),
-            (Ok(Standby { away: half, ..sound.clone() }), Verdict::NotReady),
-            (Ok(Standby { missing: some, ..sound }), Verdict::NotReady),
-            (Err(away), Verdict::NotReady),
-        ] {
-            let check = of_standby(link, found);
-            assert_eq!((check.verdict, check.advice.is_none()), (expected, expected == Verdict::Ready), "{check:?}");
-        }
-    }
+    use causeway_test_support::two_streams::{NOW, Replica, name, two_streams, with_a_link};
 
     #[test]
     fn consumers_go_on_where_all_groups_have_their_places() {
@@ -429,14 +387,6 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_were_not_compared_are_not_taken_for_equal() {
-        let view = with_a_link();
-        let link = &view.links[&name("dr")];
-        assert_eq!(settings(link, None).verdict, Verdict::AtRisk);
-        assert_eq!(settings(link, Some(KnownDrift::new())).verdict, Verdict::Ready);
-    }
-
-    #[test]
     fn the_lag_is_reported_as_far_as_it_is_known() {
         let (mut view, board) = (two_streams(), StatusBoard::default());
         let ids: Vec<PartitionId> = view.partitions.keys().take(2).cloned().collect();
@@ -450,5 +400,28 @@ mod tests {
         let lag = KnownLag::of(&orders);
         assert_eq!((lag.messages, lag.known.len()), (5, 1));
         assert_eq!(lag.unknown, BTreeSet::from(["other"]));
+    }
+
+    #[test]
+    fn the_last_rehearsal_outlasts_the_audit_trail() {
+        let mut replica = Replica::at(NOW);
+        (replica.state, replica.index) = (with_a_link(), 100);
+        let after = |view: &State, days: i64| {
+            rehearsal(&Trail::default(), &view.links[&name("dr")], Timestamp(NOW.0 + 10 + days * DAY_MILLISECONDS))
+        };
+        assert_eq!(after(&replica.state, 0).verdict, Verdict::AtRisk);
+        let (link, kind, to) = (name("dr"), OperationKind::Failover, name("hohhot"));
+        replica.state.cluster_version = CURRENT_VERSION;
+        replica.state.links.get_mut(&link).unwrap().both_ways_since = Some(Timestamp(1));
+        replica.apply(Command::BeginOperation {
+            link,
+            kind,
+            to,
+            route_seconds: 0,
+            lost_seconds: None,
+            fenced: BTreeSet::new(),
+        });
+        assert_eq!(after(&replica.state, 3).message, "the last switchover was 3 days ago");
+        assert_eq!(after(&replica.state, 181).verdict, Verdict::AtRisk);
     }
 }

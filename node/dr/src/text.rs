@@ -1,5 +1,7 @@
 //! Counts and lists of names in messages.
 
+use std::fmt::Display;
+
 /// Maximum number of names quoted from a longer list.
 const MOST_NAMES: usize = 3;
 
@@ -16,8 +18,9 @@ pub fn joined<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(String::as_str).collect::<Vec<_>>().join(", ")
 }
 
-pub fn counted(count: usize, thing: &str) -> String {
-    if count == 1 { format!("1 {thing}") } else { format!("{count} {thing}s") }
+/// Formats a count as `1 topic` or `2 topics`.
+pub fn counted<N: Display + From<u8> + PartialEq>(count: N, thing: &str) -> String {
+    if count == N::from(1) { format!("1 {thing}") } else { format!("{count} {thing}s") }
 }
 
 #[cfg(test)]

@@ -87,7 +87,14 @@ struct Told {
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, language: None, must_rebalance: false, stays: false, groups: BTreeSet::new(), topics: BTreeMap::new() }
+        Self {
+            address,
+            language: None,
+            must_rebalance: false,
+            stays: false,
+            groups: BTreeSet::new(),
+            topics: BTreeMap::new(),
+        }
     }
 
     fn follower(&self) -> Follower {

@@ -57,7 +57,12 @@ impl Instances for Rc<World> {
         let (master, slaves) = (Some(format!("{instance}:1").into()), [(1, format!("{instance}:2").into())].into());
         let broker = BrokerInfo { name: "a".into(), cluster: "c".into(), master, slaves };
         let entry = BrokerRoute { broker, read_queues: 4, write_queues: 3, permission, topic_sys_flag: 0 };
-        Ok(Arc::new(Route { topic: topic.into(), brokers: vec![entry], is_proxied: self.is_proxied.get(), order: None }))
+        Ok(Arc::new(Route {
+            topic: topic.into(),
+            brokers: vec![entry],
+            is_proxied: self.is_proxied.get(),
+            order: None,
+        }))
     }
 
     async fn end(&self, _: &Name, _: Queue) -> Result<i64, Failure> {

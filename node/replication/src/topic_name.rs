@@ -96,7 +96,10 @@ pub fn check_group(group: &str) -> Result<(), String> {
 /// Returns true if a topic is for internal use by brokers or links.
 #[must_use]
 pub fn is_system(topic: &str) -> bool {
-    SYSTEM_TOPICS.contains(&topic) || topic.starts_with(SYSTEM_PREFIX) || topic.starts_with(DELAYED_TOPIC_PREFIX)
+    SYSTEM_TOPICS.contains(&topic)
+        || topic == causeway_rocketmq::PROBE_TOPIC
+        || topic.starts_with(SYSTEM_PREFIX)
+        || topic.starts_with(DELAYED_TOPIC_PREFIX)
 }
 
 /// Returns true if a topic can be used by any stream and does not belong to a consumer group.

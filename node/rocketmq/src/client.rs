@@ -23,7 +23,6 @@ use crate::sessions::{Purpose, Sessions};
 use crate::settings::ClientSettings;
 use crate::socket::SocketOptions;
 use crate::tls::Connector;
-use crate::wire::code::request::GET_ROUTEINFO_BY_TOPIC;
 use crate::wire::code::response::{GO_AWAY, SUCCESS};
 use crate::wire::frame::{Fields, Frame, Serialization};
 use crate::wire::json;
@@ -36,6 +35,7 @@ pub(crate) mod access;
 pub(crate) mod broker;
 pub(crate) mod clock;
 pub(crate) mod cold_reads;
+pub(crate) mod connected;
 mod delayed;
 pub(crate) mod dispatch;
 pub(crate) mod following;
@@ -43,7 +43,9 @@ pub(crate) mod group;
 mod identity;
 pub(crate) mod index;
 pub(crate) mod kind;
+mod name_servers;
 mod offsets;
+pub(crate) mod probe;
 mod proxied;
 pub(crate) mod pull;
 pub(crate) mod rights;
@@ -153,7 +155,7 @@ impl Client {
         Ok(cached.route)
     }
 
-    /// Fetches the route now, from one name server after the other until one knows the topic.
+    /// Fetches the route now, from all name servers.
     pub async fn refresh_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
         let fetched = self.fetch_route(topic).await;
         if let Err(Error::TopicMissing { .. }) = &fetched {
@@ -163,17 +165,12 @@ impl Client {
     }
 
     async fn fetch_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
-        let fields: Fields = [("topic", topic), ("acceptStandardJsonOnly", "true")].into_iter().collect();
-        let (address, answer) = match self.ask_name_servers(GET_ROUTEINFO_BY_TOPIC, fields).await {
+        let mut route = match self.combined_route(topic).await {
             Err(error) if error.class() == Some(Class::TopicMissing) => {
                 return Err(Error::TopicMissing { topic: topic.to_owned() });
             }
             answered => answered?,
         };
-        let mut route =
-            Route::from_json(topic, &body_json(&address, &answer)?).map_err(|error| with_address(error, &address))?;
-        // Proxies add this field to every response, name servers to none.
-        route.is_proxied = answer.fields.get("TRACE_ON").is_some();
         if route.has_ambiguous_masters()
             && let Ok(brokers) = self.listed_brokers().await
         {
@@ -361,6 +358,9 @@ impl Client {
                     return Ok((address, answer));
                 }
                 Err(error) => {
+                    if error.is_connection() {
+                        self.inner.directory.rest(&address);
+                    }
                     if failure.as_ref().is_none_or(|known| known.class().is_none()) {
                         failure = Some(error);
                     }

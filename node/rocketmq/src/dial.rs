@@ -81,14 +81,14 @@ impl Transport {
     fn poll_read(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Self::Tls(stream) => Pin::new(stream.as_mut()).poll_read(context, buffer),
+            Self::Layered(stream) => Pin::new(stream.as_mut()).poll_read(context, buffer),
         }
     }
 }
 
 impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Connection { transport, admission } = &mut self.get_mut().0;
+        let Connection { transport, admission, first_answer } = &mut self.get_mut().0;
         ready!(admission.received.poll_ready(context));
         let before = buffer.filled().len();
         match admission.received.step() {
@@ -101,7 +101,9 @@ impl AsyncRead for Stream {
                 buffer.advance(read);
             }
         }
-        admission.received.record(buffer.filled().len().saturating_sub(before));
+        let count = buffer.filled().len().saturating_sub(before);
+        admission.received.record(count);
+        first_answer.record(count);
         Poll::Ready(Ok(()))
     }
 }
@@ -116,7 +118,7 @@ impl AsyncWrite for Stream {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Connection { transport, admission } = &mut self.get_mut().0;
+        let Connection { transport, admission, .. } = &mut self.get_mut().0;
         ready!(admission.sent.poll_ready(context));
         // A step contains only the first non-empty slice; the caller writes the rest in the next call.
         let first = slices.iter().find(|slice| !slice.is_empty()).map_or(&[][..], |slice| &**slice);
@@ -124,7 +126,7 @@ impl AsyncWrite for Stream {
         let slices = step.as_ref().map_or(slices, |step| step.as_slice());
         let written = match transport {
             Transport::Plain(stream) => ready!(Pin::new(stream).poll_write_vectored(context, slices))?,
-            Transport::Tls(stream) => ready!(Pin::new(stream.as_mut()).poll_write_vectored(context, slices))?,
+            Transport::Layered(stream) => ready!(Pin::new(stream.as_mut()).poll_write_vectored(context, slices))?,
         };
         admission.sent.record(written);
         Poll::Ready(Ok(written))
@@ -137,14 +139,14 @@ impl AsyncWrite for Stream {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.get_mut().0.transport {
             Transport::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Transport::Tls(stream) => Pin::new(stream.as_mut()).poll_flush(context),
+            Transport::Layered(stream) => Pin::new(stream.as_mut()).poll_flush(context),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.get_mut().0.transport {
             Transport::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Transport::Tls(stream) => Pin::new(stream.as_mut()).poll_shutdown(context),
+            Transport::Layered(stream) => Pin::new(stream.as_mut()).poll_shutdown(context),
         }
     }
 }

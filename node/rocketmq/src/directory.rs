@@ -28,6 +28,8 @@ const MAX_TOPICS: usize = 100_000;
 pub(crate) struct Directory {
     name_servers: Vec<Arc<str>>,
     current: AtomicUsize,
+    /// Name servers that did not answer, and when they are asked beside the first one again.
+    resting: Mutex<HashMap<Arc<str>, Instant>>,
     routes: Mutex<HashMap<Arc<str>, RouteEntry>>,
     brokers: Mutex<HashMap<Arc<str>, BrokerEntry>>,
     /// Topics whose proxy checks the message type, so copies must be marked.
@@ -60,6 +62,7 @@ impl Directory {
         Self {
             name_servers: name_servers.iter().map(|address| address.as_str().into()).collect(),
             current: AtomicUsize::new(0),
+            resting: Mutex::default(),
             routes: Mutex::default(),
             brokers: Mutex::default(),
             typed: Mutex::default(),
@@ -78,6 +81,16 @@ impl Directory {
         if let Some(position) = self.name_servers.iter().position(|known| &**known == address) {
             self.current.store(position, Ordering::Relaxed);
         }
+    }
+
+    /// Notes that a name server did not answer.
+    pub(crate) fn rest(&self, address: &Arc<str>) {
+        lock(&self.resting).insert(Arc::clone(address), Instant::now() + RETRY_AFTER);
+    }
+
+    /// True if a name server has just failed to answer.
+    pub(crate) fn rests(&self, address: &str) -> bool {
+        lock(&self.resting).get(address).is_some_and(|until| Instant::now() < *until)
     }
 
     /// Cached route. When it is due, exactly one caller is asked to refresh it.

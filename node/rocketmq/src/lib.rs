@@ -26,6 +26,8 @@ mod session;
 mod sessions;
 pub mod settings;
 mod shared_request;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 mod socket;
 pub mod stub;
 pub mod tls;
@@ -33,14 +35,16 @@ pub mod wire;
 
 pub use client::Client;
 pub use client::access::{AccessEntry, AccessPolicy, BrokerUser, Password};
-pub use client::broker::{BrokerLimits, BrokerRuntime};
+pub use client::broker::{BrokerLimits, BrokerRuntime, BrokerSettings};
 pub use client::clock::ClockDifference;
 pub use client::cold_reads::ColdReadLimit;
+pub use client::connected::{Connected, ConnectedGroup};
 pub use client::dispatch::Dispatched;
 pub use client::following::{Recall, Recalls};
 pub use client::group::{CommittedOffset, ConsumedQueue, GroupUse};
 pub use client::index::UNIQUE_KEY;
 pub use client::kind::ServerKind;
+pub use client::probe::{PROBE_TOPIC, Probe};
 pub use client::pull::{Pull, PullRequest, Subscription};
 pub use client::rights::{Action, MissingRight, Resource, Right};
 pub use client::send::{Content, Delay, OutgoingBatch, Permit};

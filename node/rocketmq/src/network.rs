@@ -10,6 +10,7 @@ pub mod limiter;
 mod proxy;
 mod race;
 mod refusals;
+mod silence;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,8 +27,9 @@ pub(crate) use self::limiter::{Admission, ConnectionSlot};
 pub use self::limiter::{Limiter, Limits, Tally};
 use self::proxy::Failure;
 pub use self::proxy::{Login, MAXIMUM_LOGIN_BYTES, Proxy, ProxyProtocol};
-use self::race::race;
+pub use self::race::race;
 pub use self::refusals::{Refusals, Refused};
+pub(crate) use self::silence::FirstAnswer;
 use crate::error::Error;
 
 /// Number of allow rules listed in an error message.
@@ -150,15 +152,24 @@ impl Network {
 pub(crate) async fn open(
     path: &NetworkPath,
     target: &str,
-    addresses: Vec<SocketAddr>,
+    mut addresses: Vec<SocketAddr>,
     time: Duration,
-) -> Result<TcpStream, Error> {
-    let opened = race(addresses, time, |address| dial(path, address)).await;
+) -> Result<(TcpStream, FirstAnswer), Error> {
+    silence::put_last(&mut addresses);
+    let has_choice = addresses.len() > 1;
+    let opened = race(addresses, time, |address| dial(path, address)).await.map(|stream| {
+        let answer = FirstAnswer(stream.peer_addr().ok().filter(|_| has_choice));
+        (stream, answer)
+    });
     let Some(proxy) = &path.proxy else { return opened.map_err(|error| Error::unreachable(target, error)) };
-    let mut stream = opened.map_err(|error| Error::unreachable(target, proxy_reason(proxy, &error)))?;
+    let (mut stream, mut answer) = opened.map_err(|error| Error::unreachable(target, proxy_reason(proxy, &error)))?;
     let (host, port) = split(target)?;
     match proxy.connect(&mut stream, host, port).await {
-        Ok(()) => Ok(stream),
+        Ok(()) => {
+            // The proxy has answered, whatever the server does.
+            answer.record(1);
+            Ok((stream, answer))
+        }
         Err(denied @ Failure::Denied(_)) => {
             Err(Error::ProxyDenied { address: target.to_owned(), reason: proxy_reason(proxy, &denied) })
         }

@@ -5,6 +5,7 @@
 //! kernel has not delivered. Neither half is ever shut down in order, because that would deliver such bytes after the
 //! owner gave up.
 
+use std::fmt::Debug;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,15 +15,14 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use socket2::SockRef;
-use tokio::io::{AsyncReadExt as _, AsyncWrite, ReadHalf, WriteHalf, split};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadHalf, WriteHalf, split};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
-use tokio_rustls::client::TlsStream;
 
 use crate::error::Error;
-use crate::network::{self, Admission, ConnectionSlot, Held, Network, NetworkPath, Throttle};
+use crate::network::{self, Admission, ConnectionSlot, FirstAnswer, Held, Network, NetworkPath, Throttle};
 use crate::tls::Connector;
 
 #[derive(Debug, Clone)]
@@ -43,13 +43,19 @@ pub(crate) struct SocketOptions {
 pub(crate) struct Connection {
     pub(crate) transport: Transport,
     pub(crate) admission: Admission,
+    pub(crate) first_answer: FirstAnswer,
 }
 
 #[derive(Debug)]
 pub(crate) enum Transport {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    /// TLS, or a connection of a simulation.
+    Layered(Box<dyn Layer>),
 }
+
+pub(crate) trait Layer: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Layer for T {}
 
 impl Connection {
     /// Returns both halves and the time that limits held the connection back.
@@ -60,12 +66,16 @@ impl Connection {
                 let (read, write) = stream.into_split();
                 (Reads::Plain(read), Writes::Plain(QuietWriteHalf(Some(write))))
             }
-            Transport::Tls(stream) => {
-                let (read, write) = split(*stream);
-                (Reads::Tls(Box::new(read)), Writes::Tls(Box::new(write)))
+            Transport::Layered(stream) => {
+                let (read, write) = split(stream);
+                (Reads::Layered(read), Writes::Layered(write))
             }
         };
-        (ReadSide { reads, throttle: received, _slot: slot }, WriteSide { writes, throttle: sent }, held)
+        (
+            ReadSide { reads, throttle: received, first_answer: self.first_answer, _slot: slot },
+            WriteSide { writes, throttle: sent },
+            held,
+        )
     }
 }
 
@@ -73,12 +83,13 @@ impl Connection {
 pub(crate) struct ReadSide {
     reads: Reads,
     throttle: Throttle,
+    first_answer: FirstAnswer,
     _slot: ConnectionSlot,
 }
 
 enum Reads {
     Plain(OwnedReadHalf),
-    Tls(Box<ReadHalf<TlsStream<TcpStream>>>),
+    Layered(ReadHalf<Box<dyn Layer>>),
 }
 
 /// Write half.
@@ -89,7 +100,7 @@ pub(crate) struct WriteSide {
 
 enum Writes {
     Plain(QuietWriteHalf),
-    Tls(Box<WriteHalf<TlsStream<TcpStream>>>),
+    Layered(WriteHalf<Box<dyn Layer>>),
 }
 
 /// Write half that does not send FIN when dropped, unlike tokio's.
@@ -106,6 +117,15 @@ impl Drop for QuietWriteHalf {
 /// Connects to `address` (`host:port`) over the first network path that works.
 pub(crate) async fn connect(address: &str, options: &SocketOptions) -> Result<Connection, Error> {
     let target = options.network.mapped_address(address);
+    #[cfg(feature = "simulation")]
+    if let Some(stream) = crate::simulation::connect(address) {
+        let admission = options.network.admit(&target, options.connect_timeout).await?;
+        return Ok(Connection {
+            transport: Transport::Layered(Box::new(stream?)),
+            admission,
+            first_answer: FirstAnswer::default(),
+        });
+    }
     let mut failures = Vec::new();
     for path in &options.network.paths {
         match connect_over(path, address, &target, options).await {
@@ -132,7 +152,8 @@ async fn connect_over(
     // Time spent waiting for a limit does not count as the server's.
     let admission = network.admit(target, connect_timeout).await?;
     let opening = open(address, network::open(path, target, found, left), options);
-    Ok(Connection { transport: timeout(left, opening).await.map_err(late)??, admission })
+    let (transport, first_answer) = timeout(left, opening).await.map_err(late)??;
+    Ok(Connection { transport, admission, first_answer })
 }
 
 /// Combines the errors of all paths. The result has the kind of the first error that an operator can fix.
@@ -161,15 +182,16 @@ fn combine_errors(address: &str, network: &str, mut failures: Vec<Error>) -> Err
 
 async fn open(
     address: &str,
-    stream: impl Future<Output = Result<TcpStream, Error>>,
+    stream: impl Future<Output = Result<(TcpStream, FirstAnswer), Error>>,
     options: &SocketOptions,
-) -> Result<Transport, Error> {
-    let stream = stream.await?;
+) -> Result<(Transport, FirstAnswer), Error> {
+    let (stream, first_answer) = stream.await?;
     configure(&stream, options).map_err(|error| Error::unreachable(address, error))?;
-    Ok(match &options.tls {
+    let transport = match &options.tls {
         None => Transport::Plain(stream),
-        Some(connector) => Transport::Tls(Box::new(connector.connect(address, stream).await?)),
-    })
+        Some(connector) => Transport::Layered(Box::new(connector.connect(address, stream).await?)),
+    };
+    Ok((transport, first_answer))
 }
 
 fn configure(stream: &TcpStream, options: &SocketOptions) -> io::Result<()> {
@@ -193,11 +215,12 @@ impl ReadSide {
         let step = self.throttle.step().and_then(|step| u64::try_from(step).ok());
         let count = match (&mut self.reads, step) {
             (Reads::Plain(half), None) => half.read_buf(buffer).await?,
-            (Reads::Tls(half), None) => half.read_buf(buffer).await?,
+            (Reads::Layered(half), None) => half.read_buf(buffer).await?,
             (Reads::Plain(half), Some(step)) => half.take(step).read_buf(buffer).await?,
-            (Reads::Tls(half), Some(step)) => half.take(step).read_buf(buffer).await?,
+            (Reads::Layered(half), Some(step)) => half.take(step).read_buf(buffer).await?,
         };
         self.throttle.record(count);
+        self.first_answer.record(count);
         Ok(count)
     }
 }
@@ -231,7 +254,7 @@ impl WriteSide {
         let written = match &mut self.writes {
             Writes::Plain(QuietWriteHalf(Some(half))) => ready!(Pin::new(half).poll_write_vectored(context, slices))?,
             Writes::Plain(QuietWriteHalf(None)) => 0,
-            Writes::Tls(half) => ready!(Pin::new(half.as_mut()).poll_write_vectored(context, slices))?,
+            Writes::Layered(half) => ready!(Pin::new(half).poll_write_vectored(context, slices))?,
         };
         self.throttle.record(written);
         if written == 0 { Poll::Ready(Err(io::ErrorKind::WriteZero.into())) } else { Poll::Ready(Ok(written)) }
@@ -241,7 +264,7 @@ impl WriteSide {
     pub(crate) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.writes {
             Writes::Plain(_) => Poll::Ready(Ok(())),
-            Writes::Tls(half) => Pin::new(half.as_mut()).poll_flush(context),
+            Writes::Layered(half) => Pin::new(half).poll_flush(context),
         }
     }
 }

@@ -11,7 +11,6 @@ use causeway_core::link::{Direction, Pattern};
 use causeway_core::settings_sync::SettingsSync;
 use serde_json::{Value, json};
 
-use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::args::link::{CreateLinkArguments, LinkCommand, SelectionOptions, UpdateLinkArguments};
 use crate::cli::exit::{Exit, Failure};
@@ -21,7 +20,9 @@ use crate::cli::parse::start_text;
 use crate::cli::rule::rule_text;
 use crate::cli::stream_text::{done, effects, query, shown, word};
 use crate::cli::table::{Cell, Column, Table};
-use crate::cli::{link_drift, link_drill, link_limit, link_operation, link_queues, readiness, verify_whole};
+use crate::cli::{
+    Session, link_clients, link_drift, link_drill, link_limit, link_operation, link_queues, readiness, verify_whole,
+};
 
 /// Executes the command.
 ///
@@ -38,6 +39,7 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         LinkCommand::Pause { name, change } => set(session, &name, "pause", change.dry_run),
         LinkCommand::Resume { name, change } => set(session, &name, "resume", change.dry_run),
         LinkCommand::Groups { name } => groups(session, &name),
+        LinkCommand::Clients { name } => link_clients::execute(session, &name),
         LinkCommand::Readiness { name } => readiness::execute(session, &name),
         LinkCommand::FollowGroup { name, group, change } => {
             let path = format!("{}/groups/{}:follow{}", path(&name), segment(&group), query(change.dry_run));
@@ -52,7 +54,8 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         }
         LinkCommand::Switchover { name, to, route_seconds, fence_users, no_wait, change } => {
             let (to, users) = (segment(&to), segment(&fence_users));
-            let parts = format!("to={to}&route_seconds={route_seconds}&fence_users={users}");
+            let wait = route_seconds.map(|seconds| format!("&route_seconds={seconds}")).unwrap_or_default();
+            let parts = format!("to={to}{wait}&fence_users={users}");
             link_operation::begin(session, &name, ("switchover", &parts), change.dry_run, !no_wait)
         }
         LinkCommand::Failover { name, to, force, no_wait, change } => {

@@ -4,20 +4,19 @@ use std::time::Duration;
 
 use causeway_api::link::{Divergence, DivergentQueue, LinkView};
 use causeway_api::operation::OperationView;
-use causeway_core::format::time;
+use causeway_core::format::{counted, time};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
-use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::interrupt;
 use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::{effects, word};
 use crate::cli::table::{Column, Table};
+use crate::cli::{Session, interrupt};
 
 /// Polling interval.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -98,9 +97,17 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         session.screen.json(&answer);
         return Ok(Exit::Done);
     }
-    let Divergence { instance, queues, has_more } = session.api.read(&answer)?;
+    let Divergence { instance, queues, has_more, open_transactions } = session.api.read(&answer)?;
+    match open_transactions {
+        Some(0) if queues.is_empty() => session.screen.line(format!("{instance} has nothing that waits to be copied")),
+        Some(0) => {}
+        Some(open) => session.screen.line(format!(
+            "keep a producer of each group at {instance} until it has decided {}",
+            counted(open, "open transaction")
+        )),
+        None => session.screen.line(format!("how many transactions are open at {instance} is not known")),
+    }
     if queues.is_empty() {
-        session.screen.line(format!("{instance} has nothing that waits to be copied"));
         return Ok(Exit::Done);
     }
     let mut table = Table::new(vec![

@@ -22,7 +22,8 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         session.screen.json(&answer);
         return Ok(exit);
     }
-    let Readiness { primary, standby, verdict, rpo_seconds, lag_messages, rto_seconds, checks, .. } = readiness;
+    let Readiness { primary, standby, verdict, rpo_seconds, lag_messages, rto_seconds, checks, unchecked, .. } =
+        readiness;
     let found = checks.iter().filter(|check| check.verdict == verdict).count();
     let found = counted(u64::try_from(found).unwrap_or(u64::MAX), shown(verdict).0);
     session.screen.line(match verdict {
@@ -54,6 +55,7 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         ]);
     }
     session.screen.table(&table);
+    unchecked.into_iter().for_each(|what| session.screen.line(format!("not checked: {what}")));
     Ok(exit)
 }
 

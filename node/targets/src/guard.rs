@@ -11,16 +11,15 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_rocketmq::AllowRule;
+use causeway_rocketmq::network::race;
 use ipnet::IpNet;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use crate::Outcome;
 
-/// Timeout for resolving a name, and for connecting to each address.
+/// Timeout for resolving a name, and for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of addresses of one name that are tried.
-const MAXIMUM_ADDRESSES: usize = 4;
 
 /// Blocks that are not public, by IANA's registries of special-purpose addresses. `100.64.0.0/10` holds Alibaba Cloud's
 /// metadata service, `169.254.0.0/16` that of other clouds.
@@ -131,7 +130,7 @@ impl Guard {
         let found = found.map_err(|_| unknown(&"no answer in time"))?.map_err(|error| unknown(&error))?;
         let (allowed, refused): (Vec<_>, Vec<_>) = found.partition(|found| self.allows(address, found.ip()));
         match refused.first() {
-            _ if !allowed.is_empty() => Ok(allowed.into_iter().take(MAXIMUM_ADDRESSES).collect()),
+            _ if !allowed.is_empty() => Ok(allowed),
             Some(refused) if RESERVED.iter().any(|reserved| reserved.contains(&refused.ip())) => {
                 Err(Error::NotAllowed(format!(
                     "{} is at {refused}, which is not public, so the allow-list must have that address: causeway target \
@@ -149,20 +148,38 @@ impl Guard {
     /// # Errors
     /// [`Error`].
     pub async fn connect(&self, address: &Address) -> Result<TcpStream, Error> {
-        let mut why = String::new();
-        for allowed in self.resolve(address).await? {
-            match timeout(CONNECT_TIMEOUT, TcpStream::connect(allowed)).await {
-                Ok(Ok(stream)) => {
-                    // Only costs time if it fails.
-                    let _ = stream.set_nodelay(true);
-                    return Ok(stream);
-                }
-                Ok(Err(error)) => why = error.to_string(),
-                Err(_) => why = format!("no answer within {} s", CONNECT_TIMEOUT.as_secs()),
-            }
-        }
-        Err(Error::Unreachable(format!("{address} is unreachable: {why}")))
+        let stream = connect_to_any(address, self.resolve(address).await?).await?;
+        // Only costs time if it fails.
+        let _ = stream.set_nodelay(true);
+        Ok(stream)
     }
+
+    /// An allowed address of a host, for libraries that connect by themselves and would wait for a silent one. Of
+    /// several, it is the first that accepts a connection.
+    ///
+    /// # Errors
+    /// [`Error`].
+    pub async fn choose(&self, address: &Address) -> Result<SocketAddr, Error> {
+        choose_among(address, self.resolve(address).await?).await
+    }
+}
+
+async fn choose_among(address: &Address, allowed: Vec<SocketAddr>) -> Result<SocketAddr, Error> {
+    if let [only] = allowed.as_slice() {
+        return Ok(*only);
+    }
+    connect_to_any(address, allowed).await?.peer_addr().map_err(|error| unreachable(address, error))
+}
+
+async fn connect_to_any(address: &Address, allowed: Vec<SocketAddr>) -> Result<TcpStream, Error> {
+    match timeout(CONNECT_TIMEOUT, race(allowed, CONNECT_TIMEOUT, TcpStream::connect)).await {
+        Ok(connected) => connected.map_err(|error| unreachable(address, error)),
+        Err(_) => Err(unreachable(address, format!("no answer within {} s", CONNECT_TIMEOUT.as_secs()))),
+    }
+}
+
+fn unreachable(address: &Address, why: impl fmt::Display) -> Error {
+    Error::Unreachable(format!("{address} is unreachable: {why}"))
 }
 
 fn not_listed(address: &Address) -> Error {
@@ -251,5 +268,21 @@ mod tests {
         for wrong in ["", "a:b", "a:70000", "a:0", "user:password@a", "a/b", "http://a"] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_silent_address_leaves_time_to_the_next_one() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let full = socket.listen(0).unwrap();
+        let silent = full.local_addr().unwrap();
+        // The kernel drops further attempts once the queue of accepted connections is full.
+        let mut waiting = Vec::new();
+        while let Ok(stream) = timeout(Duration::from_millis(200), TcpStream::connect(silent)).await {
+            waiting.push(stream.unwrap());
+        }
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (host, second) = (Address::parse("two", 1).unwrap(), listener.local_addr().unwrap());
+        assert_eq!(choose_among(&host, vec![silent, second]).await, Ok(second));
     }
 }

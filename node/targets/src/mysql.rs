@@ -1,7 +1,5 @@
 //! MySQL and MariaDB: one prepared statement for each event, and one transaction for each batch.
 
-use std::net::{IpAddr, SocketAddr};
-
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder, Params, SslOpts, Value};
 
@@ -58,7 +56,7 @@ impl Protocol for Mysql {
 
     async fn connect(&self) -> Result<Session, Outcome> {
         let Login { address, database, user, password } = &self.login;
-        let checked: Vec<IpAddr> = self.guard.resolve(address).await?.iter().map(SocketAddr::ip).collect();
+        let checked = vec![self.guard.choose(address).await?.ip()];
         // The library takes the process's default, and panics without one if the build has two providers. This fails
         // only when there is a default already.
         let _ = rustls::crypto::ring::default_provider().install_default();

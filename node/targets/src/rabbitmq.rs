@@ -115,9 +115,9 @@ impl Protocol for Rabbitmq {
 
     async fn connect(&self) -> Result<Self::Session, Outcome> {
         let Server { guard, address, login, tls } = &self.server;
-        let (checked, host, tls) = (guard.resolve(address).await?, address.host.clone(), tls.clone());
+        let (checked, host, tls) = (guard.choose(address).await?, address.host.clone(), tls.clone());
         let connect = async move |_, runtime| {
-            let stream = AsyncTcpStream::connect(&runtime, checked.clone()).await?;
+            let stream = AsyncTcpStream::connect(&runtime, checked).await?;
             Ok(match &tls {
                 Some(tls) => stream.into_rustls(&RustlsConnector::from(Arc::clone(tls)), &host).await?,
                 None => stream,

@@ -198,6 +198,11 @@ impl Admin<'_> {
         }
     }
 
+    /// Sends a request to one name server alone, as a tool with only its address does.
+    pub fn tell_name_server(&self, index: usize, code: i32, fields: &[(&str, &str)], body: &str) {
+        self.accepted(&self.cluster.name_servers()[index], code, fields, body.as_bytes());
+    }
+
     /// Limits the bytes that a group may read in five seconds from disk at the master `broker`. Releases from 5.1.2.
     pub fn limit_cold_reads(&self, broker: usize, group: &str, bytes: u64) {
         let (address, body) = (self.cluster.brokers[broker].address(), format!("{group}={bytes}\n"));

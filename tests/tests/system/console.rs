@@ -64,6 +64,7 @@ impl World {
                 java::send(&qingdao.access(), "orders", &[Outgoing { body: vec![b'x'; 100_000], ..large }, behind]);
             }
             "consume" => drop(java::consume(&qingdao.access(), "payments", "billing", "number", Some(40))),
+            "raise the limit" => hohhot.admin().set_broker_property(0, "maxMessageSize", "4194304"),
             "change a group" => qingdao.admin().put_group(0, &json!({ "groupName": "billing", "retryMaxTimes": 3 })),
             "lose qingdao" => {
                 // The last messages reach only the instance that is lost.

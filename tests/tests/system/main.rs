@@ -12,4 +12,5 @@ mod openapi;
 mod packages;
 mod private_networks;
 mod push_back;
+mod spoiled_standby;
 mod traces;

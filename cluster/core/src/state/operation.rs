@@ -10,6 +10,7 @@ use crate::name::Name;
 use crate::operation::{MAXIMUM_WAIT_TEXT, Operation, OperationKind, OperationStep};
 use crate::outcome::{Outcome, Refusal, SwitchRefusal};
 use crate::stream::{DesiredState, Stream};
+use crate::version::LAST_FROZEN_VERSION;
 
 impl State {
     /// Streams of a link that copy from one of its instances.
@@ -93,7 +94,7 @@ impl State {
         if kind == OperationKind::Failover {
             // Consumers have left the lost instance.
             link.homes.values_mut().for_each(|home| *home = to.clone());
-            take_producers(&mut link, &to, since);
+            self.take_producers(&mut link, &to, since);
             // Messages that exist only at the lost instance are not copied before an operator decides. Pending
             // decisions about the new primary are obsolete.
             link.undecided = true;
@@ -141,7 +142,7 @@ impl State {
         });
         let opens = link.operation.as_ref().filter(|operation| operation.step == OperationStep::Opening);
         if let Some(to) = opens.map(|operation| operation.to.clone()) {
-            take_producers(&mut link, &to, now);
+            self.take_producers(&mut link, &to, now);
         }
         self.keep_link(link, now)
     }
@@ -240,6 +241,15 @@ impl State {
         Ok(self.keep_link(link, now))
     }
 
+    /// Makes an instance the primary. From then on, messages produced there are copied to the other one.
+    fn take_producers(&self, link: &mut Link, to: &Name, now: Timestamp) {
+        link.primary = to.clone();
+        link.both_ways_since.get_or_insert(now);
+        if self.cluster_version > LAST_FROZEN_VERSION {
+            link.extensions.moved_at = Some(now);
+        }
+    }
+
     fn keep_link(&mut self, link: Link, now: Timestamp) -> Outcome {
         let version = link.version.saturating_add(1);
         self.links.insert(link.spec.name.clone(), Link { version, changed_at: now, ..link });
@@ -252,10 +262,4 @@ fn next_step(link: &Link, entry: Entry) -> Timestamp {
     let after =
         link.operation.as_ref().map_or(link.changed_at, |operation| Timestamp(operation.since.0.saturating_add(1)));
     later(after.max(link.changed_at), entry.at)
-}
-
-/// Makes an instance the primary. From then on, messages produced there are copied to the other one.
-fn take_producers(link: &mut Link, to: &Name, now: Timestamp) {
-    link.primary = to.clone();
-    link.both_ways_since.get_or_insert(now);
 }

@@ -140,19 +140,14 @@ export function switchOver(link) {
   const standby = standbyOf(link);
   change({
     title: t("Switch over to {}", standby),
-    intro: t(
-      "A planned move while both instances work. No message is lost. Producers cannot send until {} is open.",
-      standby,
-    ),
+    intro: t("A planned move while both instances work. The plan says how long producers pause."),
     confirm: t("Switch over"),
-    value: { route_seconds: 60 },
     fields: [
       {
         path: "route_seconds",
         label: t("Seconds for producers to notice"),
         kind: "number",
-        required: true,
-        hint: t("RocketMQ's clients update their routes every 30 seconds, so 60 leaves time for two updates."),
+        hint: t("Leave it empty for no wait if all clients follow, and 60 otherwise."),
       },
       {
         path: "fence_users",
@@ -163,7 +158,7 @@ export function switchOver(link) {
     ],
     request: moving(link, "switchover"),
     plan: ({ effects }) =>
-      sentences([...effects, t("Move consumers at any time afterwards. Each group continues where it stopped.")]),
+      sentences([...effects, t("Move consumers that do not follow at any time. They continue where they stopped.")]),
     toast: t("The switchover has begun."),
     typed: link.name,
     danger: true,

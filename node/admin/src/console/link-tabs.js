@@ -1,4 +1,4 @@
-// The parts of a link's page that ask its instances: readiness, consumer groups, drift, drill, divergence.
+// The parts of a link's page that ask its instances: readiness, consumer groups, clients, drift, drill, divergence.
 
 import { get, may, path } from "./api.js";
 import { act, change } from "./change.js";
@@ -24,6 +24,7 @@ import { t } from "./texts.js";
 export const TABS = [
   ["readiness", t("Failover readiness"), asked(t("Is the standby ready to take over?"), readiness)],
   ["groups", t("Consumer groups"), groups],
+  ["clients", t("Clients"), asked(t("Producers and consumers at both instances."), clients)],
   ["drift", t("Drift"), asked(t("Settings of topics and consumer groups that differ between the instances."), drift)],
   ["drill", t("Drill"), drill],
   ["divergence", t("Left behind"), asked(t("After a failover: messages that only the lost instance has."), divergence)],
@@ -36,6 +37,9 @@ const SUBJECTS = {
   standby: t("Standby"),
   settings: t("Drift"),
   consumers: t("Consumer groups"),
+  clients: t("Clients"),
+  transactions: t("Transactions"),
+  routes: t("Routes"),
   delayed: t("Delayed messages"),
   decision: t("Nodes"),
   rehearsal: t("Rehearsal"),
@@ -61,7 +65,7 @@ function asked(intro, work) {
 }
 
 async function readiness(_, to) {
-  const { primary, standby, verdict, checks, rto_seconds: rto, at } = await get(`${to}/readiness`);
+  const { primary, standby, verdict, checks, unchecked, rto_seconds: rto, at } = await get(`${to}/readiness`);
   const found = checks.filter((check) => check.verdict === verdict).length;
   const [state, words] = {
     ready: ["ok", t("{} is ready to take over", standby)],
@@ -84,6 +88,33 @@ async function readiness(_, to) {
   return [
     notice(state, el("b", {}, words), anyway, aside(format.joined(took, t("checked at {}", format.time(at))))),
     findings(checks, SUBJECTS),
+    el("div", {}, el("p", {}, t("Not checked:")), sentences(unchecked)),
+  ];
+}
+
+async function clients(_, to) {
+  const { items, missing } = await get(`${to}/clients`);
+  const KINDS = {
+    producer: t("producer"),
+    push: t("push consumer"),
+    pull: t("pull consumer"),
+    assigned: t("consumer with assigned queues"),
+    broadcasting: t("broadcasting consumer"),
+    pop: t("pop consumer"),
+    proxied: t("consumer behind a proxy"),
+  };
+  const FOLLOWS = { true: ["ok", t("yes")], false: ["paused", t("no")], null: ["warning", t("unknown")] };
+  const columns = [
+    [t("Group"), ({ group, kind }) => [group, aside(KINDS[kind])]],
+    [t("Instance"), ({ instance }) => instance],
+    [t("Address"), ({ address, id }) => [address, aside(id)]],
+    [t("Client"), ({ language, version }) => format.joined(language, version)],
+    [t("Follows a move"), ({ follows }) => badge(...FOLLOWS[follows])],
+  ];
+  const note = ({ why }) => why && notice("warning", why);
+  return [
+    missing.length > 0 && notice("warning", t("Missing here:"), sentences(missing)),
+    table(columns, items, { key: () => null, none: t("No client was found."), note }),
   ];
 }
 
@@ -203,7 +234,7 @@ function drill(page, node) {
 async function divergence(name, to) {
   const { undecided } = await get(to);
   if (!undecided) return notice("ok", t("Nothing waits for a decision."));
-  const { instance, queues, has_more: hasMore } = await get(`${to}/divergence`);
+  const { instance, queues, has_more: hasMore, open_transactions: open } = await get(`${to}/divergence`);
   const columns = [
     [t("Stream"), (item) => [item.stream, aside(format.queue(item.queue))]],
     [t("Messages"), (item) => format.count(item.messages), "number"],
@@ -224,6 +255,7 @@ async function divergence(name, to) {
       t("Only {} has these: {}. Copy them, and they arrive late; or leave them out for good.", instance, total),
     ),
     table(columns, queues),
+    open !== 0 && notice("warning", t("Transactions that are still open there: {}.", open ?? t("unknown"))),
     hasMore && empty(t("There are more.")),
     may("operator") && actions(button(t("Copy them"), copy, "primary"), button(t("Leave them out"), drop, "caution")),
   ];

@@ -64,7 +64,7 @@ function whole(site, to) {
 
 // Bound for the loss of a link that moves; null if it is unknown.
 function loss(kind, seconds) {
-  if (kind === "switchover") return t("none");
+  if (kind === "switchover") return seconds === 0 ? t("none") : t("what its plan names");
   return seconds === null ? null : t("the last {}", format.duration(seconds));
 }
 
@@ -150,13 +150,12 @@ function move(name, verb, label, value, fields) {
 }
 
 function switchOver(name, to, label) {
-  move(name, "switchover", label, { to, route_seconds: 60 }, [
+  move(name, "switchover", label, { to }, [
     {
       path: "route_seconds",
       label: t("Seconds for producers to notice"),
       kind: "number",
-      required: true,
-      hint: t("RocketMQ's clients update their routes every 30 seconds, so 60 leaves time for two updates."),
+      hint: t("Leave it empty for no wait if all clients follow, and 60 otherwise."),
     },
   ]);
 }

@@ -58,6 +58,7 @@ const MATRIX: &[(&str, &str, &str)] = &[
     ("GET", "/v1/links/dr", "yyy---"),
     ("GET", "/v1/links/dr/groups", "yyy---"),
     ("GET", "/v1/links/dr/readiness", "yyy---"),
+    ("GET", "/v1/links/dr/clients", "yyy---"),
     ("GET", "/v1/links/dr/exposure", "yyy---"),
     ("GET", "/v1/links/dr/drift", "yyy---"),
     ("GET", "/v1/links/dr/drift?with_users=true", "nyy---"),

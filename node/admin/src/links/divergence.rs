@@ -15,6 +15,9 @@ use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::provenance::{PROPERTY, Provenance};
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
+use causeway_dr::links::client_and_masters;
+use causeway_dr::links::primary::open_transactions;
+use causeway_dr::links::scope::{brokers_at, topics_at};
 use causeway_dr::text::counted;
 use causeway_replication::rocketmq::queue_of;
 use causeway_rocketmq::Client;
@@ -52,7 +55,15 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let _permit = site.probe_permit()?;
     let (found, has_more) = within_time(look(&site.context, &view, link)).await?;
     let queues = found.into_iter().map(|(_, queue)| queue).filter(|queue| queue.messages > 0).collect();
-    Ok(json(&Divergence { instance: link.standby().clone(), queues, has_more }))
+    let open = async {
+        let (client, masters) = client_and_masters(&site.context.instances, link.standby()).await?;
+        let answers =
+            brokers_at(&view, link, link.standby()).into_iter().all(|broker| masters.contains(&broker.into()));
+        Ok(open_transactions(&client, &masters, &topics_at(&view, link, link.standby())).await.filter(|_| answers))
+    };
+    let open_transactions =
+        if link.both_ways_since.is_some() { within_time(open).await.ok().flatten() } else { Some(0) };
+    Ok(json(&Divergence { instance: link.standby().clone(), queues, has_more, open_transactions }))
 }
 
 async fn drop_all(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
@@ -71,7 +82,8 @@ async fn decide(site: &AppState, who: &Identity, request: &HttpRequest, name: &s
     let _permit = site.probe_permit()?;
     // Reads the messages again, so that the decision covers only what a user can see.
     let (found, has_more) = within_time(look(&site.context, &view, link)).await?;
-    let (standby, messages) = (link.standby(), counted(found.iter().map(|(_, queue)| queue.messages).sum(), "message"));
+    let (standby, messages) =
+        (link.standby(), counted(found.iter().map(|(_, queue)| queue.messages).sum::<usize>(), "message"));
     let is_decided = !(drops && has_more);
     let more = if has_more { " and more" } else { "" };
     let first = match (drops, dry_run) {

@@ -14,16 +14,11 @@ use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
 use causeway_core::outcome::Refusal;
-use causeway_dr::links::bus_topics;
-use causeway_dr::links::fence::Fence;
-use causeway_dr::links::liveness::silent_brokers;
-use causeway_dr::links::switchover_driver::{lacking_stream_back, topics_at, unready};
+use causeway_dr::context::Asker;
 use causeway_dr::plan::failover::Findings;
-use causeway_dr::plan::switchover::delays;
-use causeway_dr::readiness::buses;
+use causeway_dr::plan::switchover::{Options, plan};
 use causeway_dr::readiness::majority::by_hand;
-use causeway_dr::summary::surveys;
-use causeway_dr::text::{counted, joined};
+use causeway_dr::text::joined;
 
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::read_query;
@@ -47,91 +42,53 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
         .service(routing::resource(&format!("{one}:abort")).route(web::post().to(abort)));
 }
 
-async fn switchover(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     let SwitchoverQuery { to, dry_run, route_seconds, fence_users } = read_query(&request)?;
-    if route_seconds > MAXIMUM_ROUTE_SECONDS {
+    if route_seconds > Some(MAXIMUM_ROUTE_SECONDS) {
         let message = format!("it is at most {MAXIMUM_ROUTE_SECONDS}");
         return Err(Error::field(ErrorCode::InvalidRequest, "route_seconds", message));
     }
-    let fenced = users_of(&fence_users)?;
-    let view = who.view(site.context.cluster.view());
+    let options = Options { route_seconds, fenced: users_of(&fence_users)? };
+    let whole = app.context.cluster.view();
+    let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
     view.expect_switchable(&link.spec.name, OperationKind::Switchover, &to)?;
-    let from = &link.primary;
-    if let Some(why) = unready(&view, link, from) {
-        let message = format!("link {} cannot be switched now: {why}", link.spec.name);
-        return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
-    }
-    let _permit = site.probe_permit()?;
-    let silent_at_standby = silent_brokers(&site.context.instances, (&view, link), &to).await?;
-    let silent_at_primary = silent_brokers(&site.context.instances, (&view, link), from).await.map_err(|error| {
-        let message = format!("{error}; if {from} is lost: causeway link failover {} --to {to}", link.spec.name);
-        Error::Instance { code: error.code, message }
-    })?;
-    let mut fence = Vec::new();
-    if !fenced.is_empty() {
-        let asked = Fence { link: &link.spec.name, instance: from, users: &fenced };
-        let others = asked.check(&site.context.instances, &topics_at(&view, link, from)).await?;
-        let users = joined(&fenced);
-        fence.push(format!("access control of {from} would keep {users} from sending there until producers come back"));
-        if !others.is_empty() {
-            let others = joined(&others);
-            fence.push(format!("others could go on by the routes that they know, if they send there: {others}"));
-        }
-    }
+    let _permit = app.probe_permit()?;
+    let plan = plan(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link, &options).await?;
     if dry_run {
-        let open = bus_topics::at(&view, from);
-        let closed = view.selected_streams_from(link, from).filter(|stream| !open.contains(&stream.spec.source.topic));
-        let topics = counted(closed.count(), "topic");
-        let mut effects = vec![
-            format!("{topics} at {from} would stop taking messages"),
-            format!("after {route_seconds} s, and when everything is copied, {to} would be opened to producers"),
-            format!(
-                "until then producers cannot send; start those that do not follow the link at {to} when it is open"
-            ),
-            "from then on messages are copied both ways".to_owned(),
-        ];
-        effects.splice(1..1, fence);
-        let streams = surveys(&site.context.dr(), &view).remove(&link.spec.name).unwrap_or_default();
-        for (instance, silent) in [(from, silent_at_primary), (&to, silent_at_standby)] {
-            let waits = format!("the switchover would wait for {} of {instance}: no answer", joined(&silent));
-            effects.extend((!silent.is_empty()).then_some(waits));
-        }
-        effects.extend(lacking_stream_back(&view, link, from));
-        effects.extend(delays(&streams, from));
-        effects.extend(buses::warnings(&view, link, who.sees_everything()));
-        return Ok(json(&ChangePlan { dry_run, effects }));
+        return Ok(json(&plan));
     }
+    let (route_seconds, fenced) = (plan.route_seconds, options.fenced);
     let (name, kind) = (link.spec.name.clone(), OperationKind::Switchover);
-    site.change(&who, Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced })
+    app.change(&who, Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced })
         .await?;
     tracing::info!(link = %link.spec.name, %kind, to = %link.standby(), "an operation of a link begins");
-    answer(&site, &who, &path, StatusCode::OK)
+    answer(&app, &who, &path, StatusCode::OK)
 }
 
-async fn failover(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+async fn failover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     let FailoverQuery { to, dry_run, force } = read_query(&request)?;
-    let view = who.view(site.context.cluster.view());
+    let view = who.view(app.context.cluster.view());
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
     view.expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
-    if let Some(why) = site.context.cluster.no_majority() {
+    if let Some(why) = app.context.cluster.no_majority() {
         return Err(Error::Unavailable { why: format!("{why}; {}", by_hand(link)), leader: None, nothing_done: true });
     }
-    let _permit = site.probe_permit()?;
-    let findings = Findings::of(&site.context.dr(), &view, link).await?;
+    let _permit = app.probe_permit()?;
+    let findings = Findings::of(&app.context.dr(), &view, link).await?;
     if dry_run {
-        let effects = [findings.effects(&view, link), buses::warnings(&view, link, who.sees_everything())].concat();
-        return Ok(json(&ChangePlan { dry_run, effects }));
+        let whole = app.context.cluster.view();
+        return Ok(json(&findings.plan(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link)));
     }
     if let Some(message) = findings.objection(link).filter(|_| !force) {
         return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
     }
-    findings.commit(&site.acting(&who), &view, link).await?;
-    answer(&site, &who, &path, StatusCode::OK)
+    findings.commit(&app.acting(&who), &view, link).await?;
+    answer(&app, &who, &path, StatusCode::OK)
 }
 
 /// Parses a comma-separated list of users.
@@ -146,9 +103,9 @@ fn users_of(list: &str) -> Result<BTreeSet<String>, Error> {
     Err(Error::field(ErrorCode::InvalidRequest, "fence_users", message))
 }
 
-async fn abort(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+async fn abort(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     let query: ChangeQuery = read_query(&request)?;
-    let view = who.view(site.context.cluster.view());
+    let view = who.view(app.context.cluster.view());
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
@@ -169,9 +126,9 @@ async fn abort(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
         let effects = [effect].into_iter().chain(fence).collect();
         return Ok(json(&ChangePlan { dry_run: true, effects }));
     }
-    site.change(&who, Command::AbortOperation { link: name.clone() }).await?;
+    app.change(&who, Command::AbortOperation { link: name.clone() }).await?;
     tracing::info!(link = %name, "an operation of a link is aborted");
-    answer(&site, &who, name.as_str(), StatusCode::OK)
+    answer(&app, &who, name.as_str(), StatusCode::OK)
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! `/v1/links/NAME/readiness`: whether the standby could take over now, the expected data loss, and the duration.
+//! `/v1/links/NAME/readiness` and `/clients`: whether the standby could take over now, and who would have to move.
 
 use actix_web::web;
 use actix_web::web::{Data, Path};
+use causeway_dr::clients::Clients;
+use causeway_dr::context::Asker;
 use causeway_dr::readiness::assess;
 
 use crate::http::answer::{Answer, json};
@@ -12,6 +14,7 @@ use crate::state::AppState;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     config.service(routing::resource("/v1/links/{name:[^/:]+}/readiness").route(web::get().to(show)));
+    config.service(routing::resource("/v1/links/{name:[^/:]+}/clients").route(web::get().to(clients)));
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
@@ -19,7 +22,15 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    Ok(json(&assess(&app.context.dr(), &whole, &view, link, who.sees_everything()).await.0))
+    Ok(json(&assess(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link).await.readiness))
+}
+
+async fn clients(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
+    let whole = app.context.cluster.view();
+    let view = who.view(whole.clone());
+    let link = find(&view, &path)?;
+    let _permit = app.probe_permit()?;
+    Ok(json(&Clients::of(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link).await.list()))
 }
 
 #[cfg(test)]
@@ -41,7 +52,7 @@ mod tests {
             checks.iter().find(|check| check["subject"] == subject).unwrap().clone()
         };
         assert_eq!(reported("standby")["verdict"], "not_ready", "{body:#}");
-        assert_eq!(reported("topics")["verdict"], "ready");
+        assert_eq!(reported("topics")["verdict"], "at_risk");
         assert_eq!(reported("rehearsal")["verdict"], "at_risk");
     }
 }

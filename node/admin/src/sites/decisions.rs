@@ -8,9 +8,11 @@ use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::site::{RetrySiteQuery, SkipSiteQuery};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
+use causeway_core::operation::OperationKind;
 use causeway_core::outcome::{Refusal, SiteRefusal};
 use causeway_core::site::{LinkMove, MoveState, Site, SiteCommand, SiteOperation};
 use causeway_core::state::State;
+use causeway_dr::context::Asker;
 use causeway_dr::sites::preview::Findings;
 
 use super::operations::refuse_for;
@@ -55,7 +57,14 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
         moves.push(found.ok_or_else(|| Refusal::from(SiteRefusal::NotBlocked { site: name.clone(), link }))?);
     }
     let _permit = app.probe_permit()?;
-    let findings = Findings::of(&app.context.dr(), &view, operation.request.kind, &moves).await;
+    let whole = app.context.cluster.view();
+    let findings = Findings::of(
+        &app.context.dr(),
+        Asker::now(&whole, &view, who.sees_everything()),
+        operation.request.kind,
+        &moves,
+    )
+    .await;
     refuse_for(findings.alive().filter(|_| !force).collect())?;
     let ready = || findings.links.values().filter(|link| link.state != MoveState::Blocked);
     if ready().next().is_none() {
@@ -66,7 +75,8 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
         return Ok(json(&ChangePlan { dry_run, effects: effects.collect() }));
     }
     findings.prepare(&app.acting(&who), &view).await?;
-    let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds)).collect();
+    let is_failover = operation.request.kind == OperationKind::Failover;
+    let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds.filter(|_| is_failover))).collect();
     commit(&app, &who, name, SiteCommand::Retry { site: name.clone(), version, links }).await
 }
 

@@ -12,6 +12,8 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Site, SiteCommand, SiteRequest};
 use causeway_core::state::State;
+use causeway_dr::context::Asker;
+use causeway_dr::plan::switchover::{USUAL_ROUTE_SECONDS, handed_over, waits_because};
 use causeway_dr::readiness::buses;
 use causeway_dr::sites::preview::{Findings, topics};
 use causeway_dr::text::counted;
@@ -49,6 +51,7 @@ async fn move_site(
     kind: OperationKind,
 ) -> Answer {
     let MoveSiteQuery { to, dry_run, save_plan, skip, route_seconds, stage_seconds, force } = read_query(request)?;
+    let (chooses_wait, route_seconds) = (route_seconds.is_none(), route_seconds.unwrap_or(USUAL_ROUTE_SECONDS));
     let limits = [("route_seconds", route_seconds, 0), ("stage_seconds", stage_seconds, 1)].into_iter();
     let faults = limits.filter(|(_, seconds, least)| !(*least..=MAXIMUM_SECONDS).contains(seconds));
     let faults = faults.map(|(field, _, least)| {
@@ -73,7 +76,7 @@ async fn move_site(
         planned_by: who.user.clone(),
         planned_at: clock::now(),
     };
-    let (preview, findings) = preview(app, who, (&view, site), plan).await?;
+    let (preview, findings) = preview(app, who, (&view, site), plan, chooses_wait).await?;
     if save_plan && !dry_run {
         plans::save(app, who, &preview.plan).await?;
     }
@@ -92,21 +95,28 @@ async fn apply(
     let site = find_to_operate(&who, (&view, &path), &request)?;
     let plan: SitePlan = read_json(&request, payload).await?;
     plans::expect_valid(&view, site, &plan)?;
-    let (preview, findings) = preview(&app, &who, (&view, site), plan).await?;
+    let (preview, findings) = preview(&app, &who, (&view, site), plan, false).await?;
     if dry_run { Ok(json(&preview)) } else { begin(&app, &who, (preview, findings), true).await }
 }
 
-/// Examines all links that a plan does not skip.
+/// Examines all links that a plan does not skip. With `chooses_wait`, it waits only if a client needs that.
 async fn preview(
     app: &AppState,
     who: &Identity,
     (view, site): (&State, &Site),
-    plan: SitePlan,
+    mut plan: SitePlan,
+    chooses_wait: bool,
 ) -> Result<(SitePreview, Findings), Error> {
     let included = links_of(view, site).filter(|(_, link)| !plan.skip.contains(&link.spec.name));
     let moves: Vec<_> = included.map(|(_, link)| (link, site.spec.instance(link, plan.to))).collect();
     let _permit = app.probe_permit()?;
-    let findings = Findings::of(&app.context.dr(), view, plan.kind, &moves).await;
+    let whole = app.context.cluster.view();
+    let findings =
+        Findings::of(&app.context.dr(), Asker::now(&whole, view, who.sees_everything()), plan.kind, &moves).await;
+    let chooses_wait = chooses_wait && plan.kind == OperationKind::Switchover;
+    if chooses_wait && findings.reason_to_wait.is_none() {
+        plan.route_seconds = 0;
+    }
     let links = links_of(view, site).map(|(_, link)| {
         findings.links.get(&link.spec.name).cloned().unwrap_or_else(|| LinkPreview {
             link: link.spec.name.clone(),
@@ -130,19 +140,25 @@ async fn preview(
     if warnings.is_empty() && !moves_any {
         warnings.push(format!("no link of site {} has to move", plan.site));
     }
-    let mut effects = if moves_any { effects(site, &plan, &links) } else { Vec::new() };
+    let mut effects = if moves_any { effects(site, &plan, &links, &findings) } else { Vec::new() };
+    effects.extend(findings.reason_to_wait.clone().map(|why| if chooses_wait { waits_because(&why) } else { why }));
+    effects.extend(findings.warnings.iter().cloned());
     // Links between the same instances have the same warnings.
     let staying = moves.iter().flat_map(|(link, _)| buses::warnings(view, link, who.sees_everything()));
     effects.extend(staying.filter(|_| moves_any).collect::<BTreeSet<_>>());
     Ok((SitePreview { plan, links, warnings, effects }, findings))
 }
 
-fn effects(site: &Site, plan: &SitePlan, links: &[LinkPreview]) -> Vec<String> {
+fn effects(site: &Site, plan: &SitePlan, links: &[LinkPreview], findings: &Findings) -> Vec<String> {
     let moving = || links.iter().filter(|link| link.state == MoveState::Moved);
-    let topics = counted(moving().map(|link| link.topics).sum(), "topic");
+    let topics = counted(moving().map(|link| link.topics).sum::<usize>(), "topic");
     let mut effects = vec![format!("{} with {topics} would move, stage by stage", counted(moving().count(), "link"))];
     if plan.kind == OperationKind::Switchover {
         let seconds = plan.route_seconds;
+        if seconds == 0 && findings.reason_to_wait.is_none() {
+            effects.push(handed_over());
+            return effects;
+        }
         effects.push(format!("each link would wait {seconds} s for producers, and until everything is copied"));
         effects.push("until then its producers cannot send; later stages keep running".to_owned());
         return effects;
@@ -175,7 +191,11 @@ async fn begin(app: &AppState, who: &Identity, found: (SitePreview, Findings), i
         planned,
         skipped: skip,
         unreachable,
-        lost_seconds: links.into_iter().filter_map(|(name, link)| Some((name, link.lost_seconds?))).collect(),
+        lost_seconds: links
+            .into_iter()
+            .filter(|_| kind == OperationKind::Failover)
+            .filter_map(|(name, link)| Some((name, link.lost_seconds?)))
+            .collect(),
     };
     let answer = commit(app, who, &site, begin).await?;
     tracing::info!(%site, %kind, ?to, "an operation of a site begins");

@@ -2,6 +2,7 @@
 
 use actix_web::web;
 use actix_web::web::{Data, Path};
+use causeway_dr::context::Asker;
 use causeway_dr::sites::readiness::assess;
 
 use super::{ONE, find};
@@ -19,5 +20,5 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let site = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    Ok(json(&assess(&app.context.dr(), &whole, &view, site, who.sees_everything()).await))
+    Ok(json(&assess(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), site).await))
 }

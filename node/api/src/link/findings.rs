@@ -50,6 +50,9 @@ pub struct Divergence {
     pub queues: Vec<DivergentQueue>,
     /// True if there is more behind that: so much is looked at in one go.
     pub has_more: bool,
+    /// Transactions that it has not decided yet; none if it does not tell. Each that commits becomes such a message.
+    #[serde(default)]
+    pub open_transactions: Option<u64>,
 }
 
 /// Messages of a queue that were not copied from it, and did not come from the other instance either.

@@ -7,6 +7,7 @@ use causeway_core::ids::{LinkId, Timestamp};
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
+use crate::links::census::Censuses;
 use crate::links::drift::{Scope, Setting};
 
 /// Result for the topics of one link.
@@ -36,6 +37,7 @@ pub type KnownDrift = BTreeMap<Setting, Timestamp>;
 
 #[derive(Debug, Default)]
 pub struct LinkBoard {
+    pub(crate) clients: Censuses,
     findings: Mutex<BTreeMap<LinkId, Findings>>,
     groups: Mutex<BTreeMap<LinkId, GroupRemarks>>,
     drifts: Mutex<BTreeMap<LinkId, KnownDrift>>,
@@ -123,6 +125,7 @@ impl LinkBoard {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.compared.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.rule_obstacles.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
+        self.clients.keep_current(view);
         for known in [&self.drifts, &self.access] {
             known.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         }

@@ -108,7 +108,7 @@ mod tests {
     use causeway_test_support::two_streams::{name, with_a_bus};
 
     use super::*;
-    use crate::links::switchover_driver::topics_at;
+    use crate::links::scope::topics_at;
     use causeway_runtime::connections::settings::ConnectionSettings;
     use causeway_runtime::secrets::SecretStore;
 

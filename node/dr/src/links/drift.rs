@@ -1,4 +1,4 @@
-//! Drift: settings of topics and consumer groups that differ at a link's standby.
+//! Drift: settings of topics, consumer groups and brokers that differ at a link's standby.
 //!
 //! The reference is the instance that takes producers; with a two-way link, its source. Intended differences do not
 //! count: topics that are closed to producers, and more queues than needed. [`topics`] and [`groups`] compare settings
@@ -10,6 +10,7 @@
 
 pub mod access;
 pub mod align;
+mod brokers;
 pub mod clear_text;
 mod group_selection;
 pub mod groups;
@@ -33,7 +34,7 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::{RequestError, code_of};
-use causeway_rocketmq::{Client, TopicTable};
+use causeway_rocketmq::{BrokerSettings, Client, TopicTable};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::GroupNames;
 use causeway_runtime::proposer::Proposer;
@@ -47,6 +48,8 @@ use crate::links::drift::access::{AccessChange, AccessTable};
 use crate::links::drift::align::Change;
 use crate::links::drift::topics::TopicPair;
 use crate::links::groups::Ends;
+use crate::links::primary::unread;
+use crate::text::counted;
 
 /// Pause between two rounds. Each round checks the links that are due.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -259,12 +262,22 @@ async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, 
             has_attributes,
             is_closed: link.is_closed(standby),
         };
-        differences.extend(pair.differences());
+        let mut found = pair.differences();
+        if let Some(unreadable) = found.iter_mut().find(|found| found.setting.name == topics::UNREADABLE_QUEUES) {
+            let brokers =
+                here.iter().filter_map(|(broker, table)| Some((broker, table.topics.get(&stream.spec.source.topic)?)));
+            let messages = unread(&ends.source, view, stream, brokers).await.map_err(unreported(primary))?.unreadable;
+            unreadable.why = format!("{}: {}", unreadable.why, counted(messages, "message"));
+        }
+        differences.extend(found);
     }
     let light_queues_here = fill_light_queues(&ends.source, &ends.source_brokers).await;
     let light_queues_there = fill_light_queues(&ends.target, &ends.target_brokers).await;
     differences.extend(topics::light_queues(&light_queues_here, &light_queues_there));
     there.retain(|_, table| !table.topics.is_empty());
+    let brokers_here = broker_settings(&ends.source, &here).await.map_err(unreported(primary))?;
+    let brokers_there = broker_settings(&ends.target, &there).await.map_err(unreported(standby))?;
+    differences.extend(brokers::differences(&brokers_here, &brokers_there));
     let mut tables = GroupTables::new();
     if !link.spec.groups.include.is_empty() {
         let present = group_tables((&ends.source, primary), &ends.source_names, &ends.source_brokers).await?;
@@ -273,6 +286,16 @@ async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, 
         differences.extend(group_selection::differences(ends, view, link, &present, &tables).await?);
     }
     Ok(DriftReport { differences, topics: there, groups: tables, ..DriftReport::default() })
+}
+
+/// Settings of the brokers that have topics of the link, and tell.
+async fn broker_settings(
+    client: &Client,
+    tables: &BTreeMap<Arc<str>, TopicTable>,
+) -> Result<Vec<BrokerSettings>, causeway_rocketmq::Error> {
+    let (used, names) = (tables.iter().filter(|(_, table)| !table.topics.is_empty()), brokers::names());
+    let asked = futures::stream::iter(used).map(|(broker, _)| client.broker_settings(broker, &names));
+    Ok(asked.buffered(CONCURRENCY).try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
 }
 
 /// True for each broker that fills light queues. Brokers that do not report it are left out.

@@ -16,9 +16,9 @@ use causeway_rocketmq::{AccessEntry, AccessPolicy, BrokerUser, Client, Error};
 use causeway_runtime::connections::ClientPool;
 use futures::StreamExt as _;
 
+use crate::links::CONCURRENCY;
 use crate::links::client_with_masters;
 use crate::links::fence::entries::{Lowering, lowered, may_publish, raised};
-use crate::links::switchover_driver::CONCURRENCY;
 
 /// Maximum number of times that entries are checked, and written if needed, per call.
 const MAXIMUM_CHECKS: usize = 3;

@@ -1,50 +1,68 @@
-//! Finds the brokers of an instance that answer.
+//! Finds the brokers of an instance that answer. An error is an answer.
+//!
+//! Name servers are no proof either way: they list a broker for a while after its end, and none after their own start.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
-use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::connections::ClientPool;
+use causeway_rocketmq::Client;
+use causeway_runtime::connections::masters::client_masters;
+use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use crate::links::client_and_masters;
-use crate::links::switchover_driver::brokers_at;
+use crate::links::scope::brokers_at;
 
-/// Time within which an instance must respond.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time within which a server must respond.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Brokers with topics of the link that do not respond. Fails if none does.
-pub async fn silent_brokers(
+pub(crate) fn silence(server: &impl Display) -> String {
+    format!("{server} does not answer within {} s", REQUEST_TIMEOUT.as_secs())
+}
+
+/// True if an error of [`answering_brokers`] shows that the instance is away, and not that this node cannot ask it.
+pub(crate) fn is_silence(failure: &RequestError) -> bool {
+    matches!(failure.code, ErrorCode::Unreachable | ErrorCode::TimedOut)
+}
+
+/// Asks the brokers that the name servers list, and those that links use. Fails if none responds.
+pub(crate) async fn answering_brokers(
     instances: &Arc<ClientPool>,
-    (view, link): (&State, &Link),
+    view: &State,
     name: &Name,
 ) -> Result<BTreeSet<String>, RequestError> {
-    Ok(brokers_without(&answering_brokers(instances, name).await?, (view, link), name))
-}
-
-/// Brokers with topics of the link at an instance, except these.
-pub fn brokers_without(others: &BTreeSet<String>, (view, link): (&State, &Link), name: &Name) -> BTreeSet<String> {
-    brokers_at(view, link, name).into_iter().filter(|broker| !others.contains(*broker)).map(str::to_owned).collect()
-}
-
-/// Brokers of an instance that respond. Fails if none does. The name servers are no proof, because they list brokers
-/// for a while after their end.
-pub async fn answering_brokers(instances: &Arc<ClientPool>, name: &Name) -> Result<BTreeSet<String>, RequestError> {
-    let unreachable = |why| RequestError { code: ErrorCode::Unreachable, why };
-    let late = |_| unreachable(format!("{name} does not answer within {} s", REQUEST_TIMEOUT.as_secs()));
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let (client, masters) = timeout_at(deadline, client_and_masters(instances, name)).await.map_err(late)??;
-    let answers = join_all(masters.iter().map(|master| timeout_at(deadline, client.broker_runtime(master)))).await;
-    let answered = masters.iter().zip(answers).filter(|(_, answer)| matches!(answer, Ok(Ok(_))));
-    let answered: BTreeSet<String> = answered.map(|(master, _)| master.to_string()).collect();
+    let late = |_| RequestError::new(ErrorCode::Unreachable, silence(name));
+    let client = timeout_at(deadline, instances.connect(name, Purpose::Lookup)).await.map_err(late)??;
+    let links = view.links.values().filter(|link| [&link.primary, link.standby()].contains(&name));
+    let used = links.flat_map(|link| brokers_at(view, link, name)).collect();
+    let listed = async {
+        let masters = timeout_at(deadline, client_masters(&client, name)).await.map_err(late)??;
+        Ok(answering(&client, masters.iter().map(|master| &**master).collect(), deadline).await)
+    };
+    let (mut answered, listed) = tokio::join!(answering(&client, used, deadline), listed);
+    match listed {
+        Err(failure) if answered.is_empty() => return Err(failure),
+        listed => answered.extend(listed.unwrap_or_default()),
+    }
     if answered.is_empty() {
-        return Err(unreachable(format!("no broker of {name} answers")));
+        return Err(RequestError::new(ErrorCode::Unreachable, format!("no broker of {name} answers")));
     }
     Ok(answered)
+}
+
+async fn answering(client: &Client, brokers: BTreeSet<&str>, deadline: Instant) -> BTreeSet<String> {
+    let answers = join_all(brokers.iter().map(|broker| timeout_at(deadline, client.answers(broker)))).await;
+    brokers
+        .into_iter()
+        .zip(answers)
+        .filter(|(_, answer)| *answer == Ok(true))
+        .map(|(broker, _)| broker.to_owned())
+        .collect()
 }

@@ -1,59 +1,159 @@
-//! Opens the topics of a link's new primary, also on brokers that are away at that moment.
+//! Opens and closes the topics of a link at one of its instances. The routes at the name servers decide when that is
+//! done.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
+use causeway_core::name::Name;
 use causeway_core::operation::{Operation, OperationKind};
 use causeway_core::state::State;
+use causeway_rocketmq::Client;
 use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+use futures::future::join_all;
 
-use crate::links::client_with_masters;
-use crate::links::switchover_driver::{SwitchoverDriver, brokers_at};
+use crate::links::proof::brokers::{probe_topic, refusal};
+use crate::links::routes::{Routes, Table, Tables, read_table};
+use crate::links::scope::{all_topics_at, brokers_at, topics_at};
+use crate::links::switchover_driver::SwitchoverDriver;
+use crate::links::{CONCURRENCY, client_with_masters};
 
-/// Brokers on which this node has seen all topics open, each with the start of the operation.
-pub(super) type OpenedBrokers = BTreeSet<(Timestamp, Arc<str>)>;
+/// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
+const MAXIMUM_CHECKS: usize = 3;
+
+/// State of an instance after its topics were opened or closed.
+#[derive(Debug)]
+pub(super) struct Changed {
+    /// Masters that have the wanted permission for all of their topics.
+    pub(super) masters: BTreeSet<Arc<str>>,
+    /// Reason why a producer may still find something else.
+    pub(super) obstacle: Option<String>,
+    /// True if some name server leads producers to some broker that stores their messages.
+    is_usable: bool,
+}
 
 impl<P: Proposer + Sync> SwitchoverDriver<P> {
-    /// Opens the topics. A switchover waits for every broker. A failover does not, but opens the others later.
+    /// Opens the topics. A switchover waits for every broker and name server. A failover reports what is missing, tries
+    /// once more, and leaves the rest to [`Self::open_returned`].
     pub(super) async fn open(
         &self,
         view: &State,
-        (link, operation): (&Link, &Operation),
-        opened: &mut OpenedBrokers,
+        link: &Link,
+        operation: &Operation,
+        opened: &mut Option<Timestamp>,
     ) -> Result<(), String> {
-        let masters = self.set_writable(view, link, &operation.to, true).await?;
-        *opened = masters.into_iter().map(|master| (operation.began, master)).collect();
+        let changed = self.set_writable(view, link, &operation.to, true).await?;
         self.set_fence(view, link, &operation.to, false).await?;
-        match operation.kind {
-            OperationKind::Switchover => expect_all(view, (link, operation), opened),
-            OperationKind::Failover => Ok(()),
-        }
+        let is_enough = operation.kind == OperationKind::Failover
+            && changed.is_usable
+            && (changed.obstacle.is_none() || operation.waits_for.is_some());
+        let whole = expect_all(view, link, &operation.to, changed);
+        *opened = whole.is_ok().then_some(operation.began);
+        if is_enough { Ok(()) } else { whole }
     }
 
-    /// Opens the topics of brokers that were away when a failover began.
+    /// Opens what a failover could not open at its beginning.
     pub(super) async fn open_returned(
         &self,
         view: &State,
-        (link, operation): (&Link, &Operation),
-        opened: &mut OpenedBrokers,
+        link: &Link,
+        operation: &Operation,
+        opened: &mut Option<Timestamp>,
     ) -> Result<(), String> {
-        if operation.kind == OperationKind::Switchover || expect_all(view, (link, operation), opened).is_ok() {
-            return Ok(());
+        if *opened != Some(operation.began) {
+            expect_all(view, link, &operation.to, self.set_writable(view, link, &operation.to, true).await?)?;
+            *opened = Some(operation.began);
         }
-        let (_, masters) = client_with_masters(&self.instances, &operation.to).await.map_err(|failure| failure.why)?;
-        if masters.into_iter().any(|master| !opened.contains(&(operation.began, master))) {
-            let masters = self.set_writable(view, link, &operation.to, true).await?;
-            opened.extend(masters.into_iter().map(|master| (operation.began, master)));
+        Ok(())
+    }
+
+    /// Changes the topics at every master that answers, reads their routes back, and repairs stale ones.
+    pub(super) async fn set_writable(
+        &self,
+        view: &State,
+        link: &Link,
+        at: &Name,
+        writable: bool,
+    ) -> Result<Changed, String> {
+        let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
+        let topics = Vec::from_iter(if writable { all_topics_at(view, link, at) } else { topics_at(view, link, at) });
+        let change = Change { client: &client, topics: &topics, writable, goes_on: &|| self.is_current(link) };
+        let (mut tables, mut obstacle) = (Tables::new(), None);
+        for (master, table) in masters.iter().zip(join_all(masters.iter().map(|master| change.at_broker(master))).await)
+        {
+            match table {
+                Ok(table) => _ = tables.insert(Arc::clone(master), table),
+                Err(why) => obstacle = obstacle.or(Some(format!("the topics of {at} are not all changed: {why}"))),
+            }
         }
-        expect_all(view, (link, operation), opened)
+        let mut routes = Routes::read(&client, &topics).await;
+        if change.repair(&routes, &tables).await {
+            routes = Routes::read(&client, &topics).await;
+        }
+        let mut is_usable = false;
+        if writable {
+            let topic = probe_topic(view, at);
+            let used = || tables.iter().filter(|(_, table)| !table.is_empty()).map(|(master, _)| master);
+            for (master, probe) in used().zip(join_all(used().map(|master| client.probe(master, &topic))).await) {
+                let refused = refusal(master, &probe);
+                is_usable |= refused.is_none() && routes.leads_to(master);
+                obstacle = obstacle.or(refused);
+            }
+        }
+        if !self.is_current(link) {
+            return Err("another node goes on with it".to_owned());
+        }
+        let obstacle = obstacle.or_else(|| routes.expect(&tables, writable).err());
+        Ok(Changed { masters: tables.into_keys().collect(), obstacle, is_usable })
     }
 }
 
-fn expect_all(view: &State, (link, operation): (&Link, &Operation), opened: &OpenedBrokers) -> Result<(), String> {
-    let to = &operation.to;
-    match brokers_at(view, link, to).into_iter().find(|name| !opened.contains(&(operation.began, Arc::from(*name)))) {
+/// The write permission that some topics are to have.
+struct Change<'a> {
+    client: &'a Client,
+    topics: &'a [String],
+    writable: bool,
+    /// False once the step is over, or another node drives it.
+    goes_on: &'a dyn Fn() -> bool,
+}
+
+impl Change<'_> {
+    /// Returns the topics of a master once a check finds nothing to change.
+    async fn at_broker(&self, master: &str) -> Result<Table, String> {
+        for _ in 0..MAXIMUM_CHECKS {
+            let table = read_table(self.client, master, self.topics).await?;
+            let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
+            let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
+            if due.is_empty() {
+                return Ok(table);
+            }
+            let shares = due.chunks(due.len().div_ceil(CONCURRENCY));
+            let changed =
+                join_all(shares.map(|topics| self.client.set_writable(master, topics, self.writable, self.goes_on)))
+                    .await;
+            changed.into_iter().try_for_each(|changed| changed.map(drop)).map_err(|error| error.to_string())?;
+        }
+        Err(format!("broker {master} does not keep their permission"))
+    }
+
+    /// Has the brokers register topics whose routes are stale. Returns true if there were any.
+    async fn repair(&self, routes: &Routes, tables: &Tables) -> bool {
+        let stale = routes.differences(tables).filter(|found| self.writable || found.is_offered());
+        let stale: BTreeSet<(&str, &str)> = stale.map(|found| (found.topic, found.broker)).collect();
+        let repairs = futures::stream::iter(&stale).for_each_concurrent(CONCURRENCY, |(topic, broker)| async move {
+            let repaired = self.client.register_again(broker, topic, self.goes_on).await;
+            tracing::debug!(broker, topic, ?repaired, "a name server has a stale route; the topic is registered again");
+        });
+        repairs.await;
+        !stale.is_empty()
+    }
+}
+
+fn expect_all(view: &State, link: &Link, to: &Name, changed: Changed) -> Result<(), String> {
+    changed.obstacle.map_or(Ok(()), Err)?;
+    match brokers_at(view, link, to).into_iter().find(|name| !changed.masters.contains(*name)) {
         Some(name) => Err(format!("broker {name} of {to} is away: its topics are opened when it is back")),
         None => Ok(()),
     }

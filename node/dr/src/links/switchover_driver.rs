@@ -12,47 +12,29 @@ use causeway_core::command::Command;
 use causeway_core::ids::{LinkId, NodeId, Timestamp};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
-use causeway_core::operation::{MAXIMUM_WAIT_TEXT, Operation, OperationStep};
-use causeway_core::partition::{Partition, PartitionId};
-use causeway_core::source_queue::QueuePhase;
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, OperationKind, OperationStep};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
-use causeway_core::topic::{DEAD_LETTER_PREFIX, QueueId};
 use causeway_replication::lease::Lease;
-use causeway_replication::rocketmq::queue_of;
-use causeway_rocketmq::{Client, Queue};
-use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::connections::ClientPool;
 use causeway_runtime::proposer::Proposer;
-use causeway_runtime::queue_life;
+use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use futures::{StreamExt as _, TryStreamExt as _};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use crate::links::client_with_masters;
 use crate::links::delayed::deliver::Giving;
+use crate::links::draining::{Arrivals, drain, parts};
 use crate::links::fence::Fence;
-use crate::links::opening::OpenedBrokers;
-use crate::links::{bus_topics, client_with_masters};
+use crate::links::opening::Changed;
+use crate::links::proof::prove;
+use crate::links::scope::{brokers_at, topics_at};
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout of one attempt at a link's step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Number of concurrent requests.
-pub(super) const CONCURRENCY: usize = 16;
-
-/// Number of queues whose ends are read concurrently. Each attempt reads all, which may be thousands in a far region.
-const ENDS_CONCURRENCY: usize = 64;
-
-/// Time without new messages after which producers have stopped sending.
-const QUIET: Duration = Duration::from_secs(3);
-
-/// Maximum number of times that topics are checked, and changed if needed, per attempt.
-const MAXIMUM_CHECKS: usize = 3;
-
-/// Number of requests per topic until all are known to be open: check, change, check again.
-pub(super) const OPENING_REQUESTS: u32 = 3;
 
 /// Dependencies of [`conduct`].
 pub struct SwitchoverDriver<P> {
@@ -64,29 +46,13 @@ pub struct SwitchoverDriver<P> {
     pub instances: Arc<ClientPool>,
 }
 
-/// Partitions with the source queue that each copies.
-type Parts<'a> = Vec<(&'a PartitionId, &'a Partition, Queue)>;
-
-/// Arrival of messages at the instance that producers leave.
-#[derive(Debug)]
-struct Arrivals {
-    /// Start of the step that this belongs to.
-    step: Timestamp,
-    /// Time of this node's first check.
-    began: Instant,
-    /// Ends of its queues, and the time since which they have not changed.
-    ends: BTreeMap<PartitionId, i64>,
-    since: Instant,
-    /// True once `ends` is final. Later messages are copied as well, but not waited for.
-    is_over: bool,
-}
-
 /// State of a link's operation, kept between attempts.
 #[derive(Debug, Default)]
 struct OperationState {
     arrivals: Option<Arrivals>,
     giving: Option<Giving>,
-    opened: OpenedBrokers,
+    /// Start of the operation whose new primary this node has seen wholly open.
+    opened: Option<Timestamp>,
 }
 
 /// Drives operations until the node stops. An unreachable instance delays its own links only.
@@ -97,6 +63,7 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
+            biased;
             Some((link, memory)) = steps.next() => {
                 let link: Link = link;
                 busy.remove(&link.id);
@@ -146,12 +113,18 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let from = link.other_instance(&operation.to);
         let step = async {
             match operation.step {
+                OperationStep::Closing if operation.kind == OperationKind::Switchover => {
+                    // Time may have passed since the plan, as for a later stage of a site.
+                    parts(view, link, from)?;
+                    self.expect_proven(view, link, &operation.to).await?;
+                    self.close(view, link, from).await
+                }
                 OperationStep::Closing => {
-                    let opened = self.open_returned(view, (link, operation), &mut memory.opened);
+                    let opened = self.open_returned(view, link, operation, &mut memory.opened);
                     let (opened, closed) = tokio::join!(opened, self.close(view, link, from));
                     opened.and(closed)
                 }
-                OperationStep::Opening => self.open(view, (link, operation), &mut memory.opened).await,
+                OperationStep::Opening => self.open(view, link, operation, &mut memory.opened).await,
                 OperationStep::Fencing => {
                     self.close(view, link, from).await?;
                     self.set_fence(view, link, from, true).await
@@ -160,7 +133,9 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     // Repeated, because a broker that was offline has to be closed as well.
                     self.close(view, link, from).await?;
                     self.set_fence(view, link, from, true).await?;
-                    self.drain(view, (link, operation), from, &mut memory.arrivals).await
+                    drain(&self.instances, view, link, operation, from, &mut memory.arrivals).await?;
+                    // The next step cannot be aborted.
+                    self.expect_proven(view, link, &operation.to).await
                 }
                 OperationStep::Delivering => {
                     // Turns away producers that stayed at the lost instance as soon as it is back.
@@ -196,14 +171,21 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                 .is_some_and(|current| step_of(current) == step_of(link) && conductor(&now, current) == Some(self.me))
     }
 
+    /// Succeeds once no broker and no name server offers the link's topics to producers.
     async fn close(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
-        let masters = self.set_writable(view, link, at, false).await?;
-        let is_there = |name: &str| masters.iter().any(|master| **master == *name);
-        match brokers_at(view, link, at).into_iter().find(|name| !is_there(name)) {
+        let Changed { masters, obstacle, .. } = self.set_writable(view, link, at, false).await?;
+        obstacle.map_or(Ok(()), Err)?;
+        match brokers_at(view, link, at).into_iter().find(|name| !masters.contains(*name)) {
             // It would come back with its topics open.
             Some(name) => Err(format!("broker {name} of {at} is away: its topics are closed when it is back")),
             None => Ok(()),
         }
+    }
+
+    /// Succeeds if applications could work at an instance.
+    async fn expect_proven(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
+        let proof = prove(&self.instances, view, link, at).await.map_err(|failure| failure.why)?;
+        proof.obstacles().into_iter().next().map_or(Ok(()), |why| Err(format!("{at} could not take over: {why}")))
     }
 
     /// Blocks or unblocks users through access control, if the link has a fence for the instance.
@@ -219,207 +201,4 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let away = brokers_at(view, link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
         away.map_or(Ok(()), |name| Err(format!("broker {name} of {at} is away: it keeps users out until it is back")))
     }
-
-    /// Opens or closes the link's topics at an instance. Succeeds once a check finds nothing to change. Returns the
-    /// brokers that were asked.
-    pub(super) async fn set_writable(
-        &self,
-        view: &State,
-        link: &Link,
-        at: &Name,
-        writable: bool,
-    ) -> Result<Vec<Arc<str>>, String> {
-        let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
-        let topics = Vec::from_iter(if writable { all_topics_at(view, link, at) } else { topics_at(view, link, at) });
-        for _ in 0..MAXIMUM_CHECKS {
-            let changes = shares(&masters, &topics)
-                .map(|(master, topics)| client.set_writable(master, topics, writable, move || self.is_current(link)));
-            // Awaits all of them, so that an unreachable master does not prevent changes on the others.
-            let changed: Vec<_> = futures::stream::iter(changes).buffered(CONCURRENCY).collect().await;
-            let changed = changed.into_iter().sum::<Result<usize, _>>();
-            let changed = changed.map_err(|error| format!("the topics of {at} are not all changed: {error}"))?;
-            if !self.is_current(link) {
-                return Err("another node goes on with it".to_owned());
-            }
-            if changed == 0 {
-                return Ok(masters);
-            }
-        }
-        let state = if writable { "open" } else { "closed" };
-        Err(format!("topics of {at} do not stay {state}"))
-    }
-
-    /// Succeeds once the other instance has all messages that producers sent before they noticed the switchover.
-    async fn drain(
-        &self,
-        view: &State,
-        (link, operation): (&Link, &Operation),
-        from: &Name,
-        arrivals: &mut Option<Arrivals>,
-    ) -> Result<(), String> {
-        let parts = parts(view, link, from)?;
-        let client = self.instances.connect(from, Purpose::Lookup).await.map_err(|error| error.to_string())?;
-        let ends = futures::stream::iter(&parts).map(|(id, _, queue)| {
-            let client = &client;
-            async move {
-                let end = client.maximum_offset(queue).await;
-                end.map(|end| ((*id).clone(), end)).map_err(|error| format!("topic {} of {from}: {error}", queue.topic))
-            }
-        });
-        // Ordered, so that the error is the same at each attempt.
-        let mut ends = ends.buffered(ENDS_CONCURRENCY).try_collect().await?;
-        let known = arrivals.as_ref().filter(|arrivals| arrivals.step == operation.since);
-        keep_first_ends(&mut ends, known, &parts, &bus_topics::at(view, from));
-        expect_drained(operation, from, &parts, ends, arrivals)?;
-        // Last, because it takes a request for each topic.
-        expect_all_queues(&client, view, link, from).await
-    }
 }
-
-/// Keeps the ends that open topics had at the first check. They never become quiet, and are copied later as well.
-fn keep_first_ends(
-    ends: &mut BTreeMap<PartitionId, i64>,
-    known: Option<&Arrivals>,
-    parts: &Parts<'_>,
-    open: &BTreeSet<String>,
-) {
-    let ids = parts.iter().filter(|(_, _, queue)| open.contains(&*queue.topic)).map(|(id, ..)| *id);
-    ends.extend(ids.filter_map(|id| Some((id.clone(), *known?.ends.get(id)?))));
-}
-
-/// Checks that every queue of the topics is copied. Discovery may not have looked since a queue was added or came back.
-async fn expect_all_queues(client: &Client, view: &State, link: &Link, from: &Name) -> Result<(), String> {
-    let streams: Vec<&Stream> = view.selected_streams_from(link, from).collect();
-    let checks = futures::stream::iter(&streams).map(|stream| async move {
-        let topic = &stream.spec.source.topic;
-        let route = match client.refresh_route(topic).await {
-            Ok(route) => route,
-            Err(causeway_rocketmq::Error::TopicMissing { .. }) => return Ok(()),
-            Err(error) => return Err(format!("topic {topic} of {from}: {error}")),
-        };
-        let known = view.partitions_of(stream.id).map(|(id, partition)| partition.source(id).queue_id());
-        let known: BTreeSet<QueueId> = known.collect();
-        let new = match queue_life::queues(&route).into_keys().find(|queue| !known.contains(queue)) {
-            Some(new) => Some(new),
-            None => queue_life::returned(client, view, stream, &route).await,
-        };
-        new.map_or(Ok(()), |queue| Err(format!("queue {queue} of topic {topic} of {from} is not copied yet")))
-    });
-    checks.buffered(CONCURRENCY).try_collect().await
-}
-
-/// Checks that everything producers sent is copied. They may keep sending until their routes expire. After that, no
-/// message may arrive for a moment. This wait is limited, because others write there as well and delayed messages fall
-/// due.
-fn expect_drained(
-    operation: &Operation,
-    from: &Name,
-    parts: &Parts<'_>,
-    ends: BTreeMap<PartitionId, i64>,
-    arrivals: &mut Option<Arrivals>,
-) -> Result<(), String> {
-    let (now, time_limit) = (Instant::now(), Duration::from_secs(operation.route_seconds.into()));
-    let known = arrivals.take().filter(|arrivals| arrivals.step == operation.since);
-    let begin = || Arrivals { step: operation.since, began: now, ends: ends.clone(), since: now, is_over: false };
-    let arrivals = arrivals.insert(known.unwrap_or_else(begin));
-    if arrivals.is_over {
-        // Queues that were found since then hold messages as well.
-        ends.into_iter().for_each(|(id, end)| _ = arrivals.ends.entry(id).or_insert(end));
-    } else {
-        if arrivals.ends != ends {
-            (arrivals.ends, arrivals.since) = (ends, now);
-        }
-        let looked = arrivals.began.elapsed();
-        if looked < time_limit {
-            return Err(format!("producers may send by the routes that they know for {} s", time_limit.as_secs()));
-        }
-        if arrivals.since.elapsed() < QUIET && looked < time_limit.saturating_mul(2).saturating_add(QUIET) {
-            return Err(format!("messages still arrive at {from}"));
-        }
-        arrivals.is_over = true;
-    }
-    let is_behind = |id: &PartitionId, partition: &Partition| {
-        let copied = partition.checkpoint.as_ref().map(|checkpoint| checkpoint.source_next);
-        copied < arrivals.ends.get(id).copied()
-    };
-    let Some((id, partition, queue)) = parts.iter().find(|(id, partition, _)| is_behind(id, partition)) else {
-        return Ok(());
-    };
-    let topic = &queue.topic;
-    Err(match queue_life::explained(id, partition).filter(|_| partition.queue.phase == QueuePhase::Unreadable) {
-        Some(why) => format!("topic {topic} of {from} is not copied to its end: {why}"),
-        None => format!("topic {topic} of {from} is not copied to its end yet"),
-    })
-}
-
-/// Splits the topics into requests to the masters. The number of requests stays near [`CONCURRENCY`], because each
-/// takes a round trip that may be long.
-pub(super) fn shares<'a>(
-    masters: &'a [Arc<str>],
-    topics: &'a [String],
-) -> impl Iterator<Item = (&'a Arc<str>, &'a [String])> {
-    let share = topics.len().saturating_mul(masters.len()).div_ceil(CONCURRENCY).max(1);
-    masters.iter().flat_map(move |master| topics.chunks(share).map(move |topics| (master, topics)))
-}
-
-/// Full names of the topics that a link closes at one of its instances. Those of buses stay open.
-#[must_use]
-pub fn topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
-    &all_topics_at(view, link, at) - &bus_topics::at(view, at)
-}
-
-/// Full names of a link's topics at one of its instances that producers use. Brokers always write dead letters.
-#[must_use]
-pub fn all_topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
-    let sources = view.selected_streams_from(link, at).map(|stream| stream.spec.source.topic.clone());
-    let targets =
-        view.selected_streams_from(link, link.other_instance(at)).map(|stream| stream.spec.target.topic.clone());
-    sources.chain(targets).filter(|topic| !topic.starts_with(DEAD_LETTER_PREFIX)).collect()
-}
-
-/// Brokers that have the link's topics at one of its instances. A broker whose queues have ended or are retired may be
-/// gone for good.
-#[must_use]
-pub fn brokers_at<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet<&'a str> {
-    let sources = view.selected_streams_from(link, at).flat_map(|stream| view.partitions_of(stream.id));
-    let other = link.other_instance(at);
-    let targets = view.selected_streams_from(link, other).flat_map(|stream| view.partitions_of(stream.id));
-    let sources = sources.filter(|(_, partition)| !partition.queue.phase.is_over());
-    let sources = sources.map(|(id, partition)| partition.source_broker(id));
-    sources.chain(targets.map(|(_, partition)| partition.target.broker.as_str())).collect()
-}
-
-/// Partitions that copy from an instance, with their queues there, except queues that have ended. Returns an error if
-/// something keeps them from copying everything. A paused stream in the other direction is an error too: the new
-/// standby would miss all messages produced from then on.
-fn parts<'a>(view: &'a State, link: &'a Link, from: &'a Name) -> Result<Parts<'a>, String> {
-    if let Some(why) = unready(view, link, from).or_else(|| lacking_stream_back(view, link, from)) {
-        return Err(why);
-    }
-    let mut parts = Vec::new();
-    for stream in view.selected_streams_from(link, from) {
-        if view.partitions_of(stream.id).next().is_none() {
-            return Err(format!("the queues of stream {} are not known yet", stream.spec.name));
-        }
-        for (id, partition) in view.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over()) {
-            parts.push((id, partition, queue_of(&stream.spec.source.topic, &partition.source(id).queue_id())));
-        }
-    }
-    Ok(parts)
-}
-
-/// Reason why a switchover away from an instance cannot finish until an operator acts.
-#[must_use]
-pub fn unready(view: &State, link: &Link, from: &Name) -> Option<String> {
-    view.switchover_obstacle(link, from).map(|obstacle| obstacle.to_string())
-}
-
-/// Names a topic that is not copied from an instance yet. Its stream follows within seconds, unless it is refused.
-#[must_use]
-pub fn lacking_stream_back(view: &State, link: &Link, from: &Name) -> Option<String> {
-    let lacking = view.topics_without_reverse_stream(link).into_iter().find(|found| found.source.instance == *from)?;
-    Some(format!("topic {} of {from} has no stream back yet", lacking.source.topic))
-}
-
-#[cfg(test)]
-mod tests;

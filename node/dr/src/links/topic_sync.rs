@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::command::Command;
+use causeway_core::delayed::is_delay_topic;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::LinkId;
+use causeway_core::ids::{LinkId, Timestamp};
 use causeway_core::link::{FoundTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
@@ -18,10 +19,10 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::connections::ClientPool;
+use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::links::board::{Findings, LinkBoard};
 use crate::links::rounds;
@@ -88,9 +89,14 @@ async fn follow<P: Proposer>(
     refused: &mut Refused,
 ) -> Findings {
     let mut findings = Findings::default();
+    // First, so that a lost source delays neither these nor the search at the primary.
+    let back = proposer.view().topics_without_reverse_stream(link);
+    give_streams(proposer, link, back, refused, &mut findings).await;
     let own = ways(&link.spec);
     // Delayed messages are copied in both directions as soon as other messages are.
-    let all = if link.spec.delayed { link.copy_directions() } else { own.clone() };
+    let mut all = link.copy_directions();
+    all.retain(|way| link.spec.delayed || own.contains(way) || *way.0 == link.primary);
+    all.sort_by_key(|way| *way.0 != link.primary);
     for way in all {
         let view = proposer.view();
         let topics = match timeout(REQUEST_TIMEOUT, look(instances, &view, &link.spec, way)).await {
@@ -105,15 +111,67 @@ async fn follow<P: Proposer>(
                 continue;
             }
         };
-        let selected = if own.contains(&way) { topics.selected } else { Vec::new() };
+        let selected = if own.contains(&way) || *way.0 == link.primary { topics.selected } else { Vec::new() };
         let topics = Topics { selected, ..topics };
         // Compares with the latest state: another node may have been faster.
-        let news = news(&proposer.view(), link, way.0, topics, &mut findings);
+        let mut news = news(&proposer.view(), link, way.0, topics, &mut findings);
+        if !own.contains(&way) {
+            news = without_residents(instances, link, news, refused, &mut findings).await;
+        }
         give_streams(proposer, link, news, refused, &mut findings).await;
     }
-    let back = proposer.view().topics_without_reverse_stream(link);
-    give_streams(proposer, link, back, refused, &mut findings).await;
     findings
+}
+
+/// Leaves out topics that were in use at the target before it first became the primary. They are its own, and the way
+/// back would close them.
+async fn without_residents(
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    topics: Vec<FoundTopic>,
+    refused: &mut Refused,
+    findings: &mut Findings,
+) -> Vec<FoundTopic> {
+    let (source, target, mut born) = (&link.spec.source, &link.spec.target, Vec::new());
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    for found in topics {
+        if is_delay_topic(&found.topic) {
+            born.push(found);
+            continue;
+        }
+        if !refused.contains_key(&found.source) {
+            match timeout_at(
+                deadline,
+                was_used_before(instances, &found.source, link.both_ways_since.unwrap_or(link.created_at)),
+            )
+            .await
+            {
+                Ok(Ok(false)) => born.push(found.clone()),
+                Ok(Ok(true)) => {
+                    let why =
+                        format!("it was in use at {target} before the move: exclude it, or create it at {source}");
+                    refused.insert(found.source.clone(), (why, Instant::now()));
+                }
+                Ok(Err(failure)) => _ = findings.left_out.insert(found.topic.clone(), failure.why),
+                // The next check continues with it.
+                Err(_) => {}
+            }
+        }
+        findings.left_out.extend(refused.get(&found.source).map(|(why, _)| (found.topic, why.clone())));
+    }
+    born
+}
+
+/// True if a topic has messages from before a time, or has had some that are gone.
+async fn was_used_before(instances: &Arc<ClientPool>, end: &Endpoint, time: Timestamp) -> Result<bool, RequestError> {
+    let client = instances.connect(&end.instance, Purpose::Lookup).await?;
+    for queue in client.refresh_route(&end.topic).await?.readable_queues() {
+        let by_broker = time.0.saturating_add(client.clock_ahead(&queue.broker).await?);
+        if client.offset_at(&queue, by_broker).await? > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn give_streams<P: Proposer>(

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use causeway_core::delayed::{is_delay_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
-use causeway_core::link::{CopyDirection, Direction, FoundTopic, LinkSpec};
+use causeway_core::link::{CopyDirection, Direction, FoundTopic, LinkSpec, TopicMapping};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
@@ -19,15 +19,16 @@ use causeway_replication::namespace;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::topic_name::{Access, DEAD_LETTER_PREFIX, check, is_ordinary};
 use causeway_rocketmq::{BrokerInfo, Class, Client};
+use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::group_names::is_of_application;
 
-use crate::links::client_and_masters;
+use crate::links::{bus_topics, client_and_masters};
 
 /// Suffix of the topic that receives a cluster's replies.
 const REPLIES: &str = "_REPLY_TOPIC";
 
-/// Directions in which a link looks for topics. A one-way link copies back only topics that it already follows.
+/// Directions in which a link looks for topics, whichever instance is its primary.
 #[must_use]
 pub fn ways(link: &LinkSpec) -> Vec<CopyDirection<'_>> {
     let there = (&link.source, &link.target);
@@ -74,7 +75,34 @@ pub async fn look(
     let renamed =
         streams.flat_map(|stream| view.partitions_of(stream.id)).filter(|(_, part)| part.queue.broker.is_some());
     own.extend(renamed.map(|(id, _)| id.source.broker.clone()));
-    Ok(Topics { present, ..select(link, (source_spec, target_spec), topics, &own) })
+    let mut found = select(link, (source_spec, target_spec), topics, &own);
+    if is_back(link, source) {
+        let of_others = of_others(view, link, source);
+        found.selected.retain(|found| !of_others.contains(&found.source.topic));
+    }
+    Ok(Topics { present, ..found })
+}
+
+/// True for the target of a one-way link.
+fn is_back(link: &LinkSpec, from: &Name) -> bool {
+    link.direction == Direction::OneWay && *from == link.target
+}
+
+/// Topics at a link's target that belong to buses, or that other streams fill. It may be the standby of several links.
+fn of_others(view: &State, link: &LinkSpec, target: &Name) -> BTreeSet<String> {
+    let instances = aliases(view, target);
+    let others =
+        view.streams.values().filter(|stream| stream.link.as_ref().is_none_or(|member| member.link != link.name));
+    // The source topic of another link moves with that one.
+    let ends = others.flat_map(|stream| [Some(&stream.spec.target), stream.link.as_ref().map(|_| &stream.spec.source)]);
+    let here = ends.flatten().filter(|end| instances.contains(&end.instance));
+    here.map(|end| end.topic.clone()).chain(bus_topics::at(view, target)).collect()
+}
+
+/// Name at the link's source of a topic at its target; none if the link would give no topic that name.
+fn source_name(mapping: &TopicMapping, at_target: &str) -> Option<String> {
+    let candidates = mapping.renamed.keys().map(String::as_str).chain(at_target.strip_prefix(&mapping.prefix));
+    candidates.map(str::to_owned).find(|topic| mapping.target_of(topic) == at_target)
 }
 
 /// Selected topics whose type cannot be copied, and the reason. Their streams would be blocked. Empty if the instance
@@ -147,10 +175,15 @@ fn select(
             continue;
         }
         let is_own = own.contains(&whole) || whole.strip_suffix(REPLIES).is_some_and(|cluster| own.contains(cluster));
-        if is_foreign || is_own || !is_ordinary(&topic) || !link.topics.selects(&topic) {
+        if is_foreign || is_own || !is_ordinary(&topic) {
             continue;
         }
-        let mapped = link.mapping.target_of(&topic);
+        let names = if is_back(link, &source.name) {
+            source_name(&link.mapping, &topic).map(|topic| (topic.clone(), topic))
+        } else {
+            Some((link.mapping.target_of(&topic), topic))
+        };
+        let Some((mapped, topic)) = names.filter(|(_, topic)| link.topics.selects(topic)) else { continue };
         if let Some(other) = taken.insert(mapped.clone(), topic.clone()) {
             found.unfit.insert(topic, format!("it would be mixed with {other} in {mapped}"));
             taken.insert(mapped, other);
@@ -196,7 +229,7 @@ fn delayed(link: &LinkSpec, (source, target): CopyDirection<'_>, topic: &str) ->
 pub(crate) mod tests {
     use std::time::Duration;
 
-    use causeway_core::link::{Pattern, Selection, TopicMapping};
+    use causeway_core::link::{Pattern, Selection};
     use causeway_core::topic::StartPosition;
     use causeway_rocketmq::ClientSettings;
     use causeway_rocketmq::stub::{Fault, Stub, StubOptions};
@@ -321,5 +354,22 @@ pub(crate) mod tests {
         let (qingdao, hohhot) = (name("qingdao"), name("hohhot"));
         assert_eq!(ways(&link()), [(&qingdao, &hohhot)]);
         assert_eq!(ways(&both), [(&qingdao, &hohhot), (&hohhot, &qingdao)]);
+    }
+
+    #[test]
+    fn a_topic_that_is_found_at_the_target_gets_its_name_at_the_source() {
+        let mut link = link();
+        link.mapping =
+            TopicMapping { prefix: "qd-".to_owned(), renamed: [("old".to_owned(), "new".to_owned())].into() };
+        link.topics.exclude.push(Pattern::new("test*").unwrap());
+        let found = selected(&link, &instance("hohhot"), &["qd-orders", "new", "qd-old", "qd-test", "local"]);
+        let found: Vec<String> = found.iter().map(|(topic, from, to)| format!("{topic}:{from}>{to}")).collect();
+        assert_eq!(found, ["orders:qd-orders>orders", "old:new>old"]);
+    }
+
+    #[test]
+    fn topics_that_other_streams_fill_at_the_target_are_not_of_the_link() {
+        let view = causeway_test_support::two_streams::with_a_link();
+        assert_eq!(Vec::from_iter(of_others(&view, &link(), &name("hohhot"))), ["orders", "payments"]);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use causeway_api::link::LinkFigures;
+use causeway_api::operation::{FollowerCost, MovePlan};
 use causeway_core::command::Command;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
@@ -13,12 +14,54 @@ use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::StreamSurvey;
+use tokio::time::timeout;
 
-use crate::context::{Committer, Context};
-use crate::links::liveness::silent_brokers;
-use crate::links::standby;
+use super::{announced, silent_brokers};
+use crate::clients::name_servers;
+use crate::context::{Asker, Committer, Context};
+use crate::links::liveness::{REQUEST_TIMEOUT, answering_brokers};
+use crate::links::proof::{Proof, prove};
+use crate::readiness::applications::{ROUTE_INTERVAL, noticed_within};
+use crate::readiness::buses;
 use crate::summary::{figures, surveys};
 use crate::text::joined;
+
+/// Timeout of the proof. An emergency goes on without one.
+const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The proof of a standby before a failover; none if it could not be made.
+#[derive(Debug)]
+pub(crate) struct Standby(pub(crate) Option<Proof>);
+
+impl Standby {
+    pub(crate) async fn of(context: &Context, view: &State, link: &Link) -> Self {
+        Self(
+            timeout(PROOF_TIMEOUT, prove(&context.instances, view, link, link.standby()))
+                .await
+                .ok()
+                .and_then(Result::ok),
+        )
+    }
+
+    /// True if it is open, and the link does not copy its messages back yet. If that is not known, they are copied back
+    /// all the same: reading too much is better than leaving messages behind.
+    pub(crate) fn was_open(&self, link: &Link) -> Option<bool> {
+        if link.copies_both_ways() { Some(false) } else { self.0.as_ref().map(|proof| !proof.open.is_empty()) }
+    }
+
+    /// Reason to fail over only with `force`: no master is known to work.
+    pub(crate) fn objection(&self, link: &Link) -> Option<String> {
+        let why = self.0.as_ref().filter(|proof| proof.probed == 0)?.problems.first()?;
+        Some(format!("{} could not take over: {why}; --force fails over all the same", link.standby()))
+    }
+
+    pub(crate) fn warnings(&self, link: &Link) -> Vec<String> {
+        match &self.0 {
+            Some(proof) => [&*proof.problems, &proof.warnings].concat(),
+            None => vec![format!("whether applications could work at {} is not known", link.standby())],
+        }
+    }
+}
 
 /// What both instances of a link show before a failover.
 pub struct Findings {
@@ -28,8 +71,7 @@ pub struct Findings {
     /// Brokers of the primary that do not respond; none if no broker does.
     silent_at_primary: Option<BTreeSet<String>>,
     pub silent_at_standby: BTreeSet<String>,
-    /// Result of [`was_open`].
-    was_open: Option<bool>,
+    standby: Standby,
 }
 
 /// Loss of a failover now: the age of the oldest message in seconds, and the number of known ones.
@@ -40,15 +82,6 @@ pub fn loss(context: &Context, view: &State, link: &Link, streams: &[StreamSurve
         view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
     let lost = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
     (lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs()), lag_messages)
-}
-
-/// Returns true if the standby is open, and the link does not copy its messages back yet. If that is not known, copy
-/// them back all the same: reading too much is better than leaving messages behind.
-pub async fn was_open(context: &Context, view: &State, link: &Link) -> Option<bool> {
-    if link.copies_both_ways() {
-        return Some(false);
-    }
-    standby::look(&context.instances, view, link).await.ok().map(|found| !found.open.is_empty())
 }
 
 /// Command that has to precede the failover to an open standby. None while an upgrade is not finished, which must not
@@ -69,15 +102,17 @@ pub fn objection(from: &Name, silent: &BTreeSet<String>) -> String {
 impl Findings {
     /// Fails if no broker of the standby responds.
     pub async fn of(context: &Context, view: &State, link: &Link) -> Result<Self, RequestError> {
-        let (at_standby, at_primary, was_open) = tokio::join!(
-            silent_brokers(&context.instances, (view, link), link.standby()),
-            silent_brokers(&context.instances, (view, link), &link.primary),
-            was_open(context, view, link)
-        );
+        let silent = async |at| {
+            answering_brokers(&context.instances, view, at)
+                .await
+                .map(|answering| silent_brokers(view, link, at, &answering))
+        };
+        let (at_standby, at_primary, standby) =
+            tokio::join!(silent(link.standby()), silent(&link.primary), Standby::of(context, view, link));
         let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
         let (lost_seconds, lag_messages) = loss(context, view, link, &streams);
         let (silent_at_primary, silent_at_standby) = (at_primary.ok(), at_standby?);
-        Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, was_open })
+        Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, standby })
     }
 
     /// Starts the failover.
@@ -101,17 +136,38 @@ impl Findings {
 
     /// Reason to fail over only with `force`.
     pub fn objection(&self, link: &Link) -> Option<String> {
-        Some(objection(&link.primary, self.silent_at_primary.as_ref()?))
+        let alive = self.silent_at_primary.as_ref().map(|silent| objection(&link.primary, silent));
+        alive.or_else(|| self.standby.objection(link))
     }
 
     pub fn copy_back(&self, view: &State, link: &Link) -> Option<Command> {
-        copy_back(view, &link.spec.name).filter(|_| self.was_open != Some(false))
+        copy_back(view, &link.spec.name).filter(|_| self.standby.was_open(link) != Some(false))
     }
 
-    pub fn effects(&self, view: &State, link: &Link) -> Vec<String> {
+    /// Says what would happen.
+    #[must_use]
+    pub fn plan(&self, context: &Context, asker: Asker<'_>, link: &Link) -> MovePlan {
+        let noticed = noticed_within(asker.whole, link, &name_servers(context, asker.whole, link));
+        let proof = self.standby.0.as_ref().filter(|proof| proof.obstacles().is_empty() && !noticed.is_zero());
+        let followers = proof.map(|proof| {
+            let producers = (noticed + REQUEST_TIMEOUT + proof.opens_within).as_secs();
+            FollowerCost {
+                producer_pause_seconds: producers,
+                consumer_pause_seconds: producers + 3 * ROUTE_INTERVAL,
+                repeated_seconds: 2 * ROUTE_INTERVAL,
+            }
+        });
+        let mut effects = self.effects(asker.view, link);
+        effects.extend(followers.map(announced));
+        effects.extend(self.standby.warnings(link));
+        effects.extend(buses::warnings(asker.view, link, asker.sees_everything));
+        MovePlan { dry_run: true, effects, route_seconds: 0, lost_seconds: self.lost_seconds, followers }
+    }
+
+    fn effects(&self, view: &State, link: &Link) -> Vec<String> {
         let (from, to) = (&link.primary, link.standby());
         let lost = match (self.lost_seconds, self.lag_messages) {
-            (Some(0), _) => "nothing would be lost".to_owned(),
+            (Some(0), _) => "everything that consumers could read is copied".to_owned(),
             (Some(seconds), lag) => {
                 let known = lag.map(|lag| format!(", {lag} known ones among them")).unwrap_or_default();
                 format!("messages of the last {seconds} s would be lost, or come back with {from}{known}")
@@ -126,15 +182,20 @@ impl Findings {
         };
         let mut effects = vec![
             lost,
+            if link.spec.delayed {
+                format!("open transactions would be missing until {from} returns")
+            } else {
+                format!("open transactions, delayed messages and waiting retries would be missing until {from} returns")
+            },
             opened,
             format!("{from} would be closed to them as soon as it answers"),
             format!("what only {from} has would wait there: causeway link divergence {}", link.spec.name),
         ];
-        if self.was_open.is_none() {
+        if self.standby.was_open(link).is_none() {
             effects.push(format!("whether topics of {to} are open already is not known: they are treated as open"));
         } else if self.copy_back(view, link).is_some() {
             effects.push(format!("topics of {to} are open already: all that was produced there would be copied back"));
-        } else if self.was_open == Some(true) {
+        } else if self.standby.was_open(link) == Some(true) {
             effects.push(format!(
                 "topics of {to} are open already: what was produced there more than ten minutes ago is copied back \
                  only if you finish the upgrade of the cluster first"

@@ -9,6 +9,8 @@ use causeway_replication::gauge::PartitionFigures;
 use causeway_runtime::status::survey::StreamSurvey;
 use causeway_runtime::telemetry::rates::{lag_messages, worst_rpo_seconds};
 
+use crate::links::primary::Primary;
+
 /// Data that the loss of the primary would cost now. Each figure is none if it is unknown for some queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Loss {
@@ -28,6 +30,14 @@ impl Loss {
         }
         Self { rpo_seconds: worst_rpo_seconds(&figures, now), lag_messages: lag_messages(&figures) }
     }
+
+    /// Adds the messages that no stream knows of. Their age is not known.
+    pub(crate) fn with(self, primary: Option<&Primary>) -> Self {
+        match primary.map_or(0, Primary::uncounted) {
+            0 => self,
+            more => Self { rpo_seconds: None, lag_messages: self.lag_messages.map(|lag| lag.saturating_add(more)) },
+        }
+    }
 }
 
 /// True if a stream of the link copies a selected topic away from an instance that takes producers.
@@ -37,14 +47,11 @@ pub fn protects(link: &Link, stream: &StreamSurvey<'_>) -> bool {
     takes_producers && link.spec.selects_stream(stream.committed)
 }
 
-/// The readiness check of the objective; none if the link has no objective.
-pub fn check(link: &Link, streams: &[StreamSurvey<'_>], rto: Option<f64>, now: Timestamp) -> Option<Check> {
-    compare(link, Loss::of(link, streams, now).rpo_seconds, rto)
-}
-
+/// The readiness check of the objective; none if the link has none.
+///
 /// A missed objective is only a warning: the RPO grows while the primary is lost, and that is no reason against a
 /// failover.
-fn compare(link: &Link, rpo: Option<f64>, rto: Option<f64>) -> Option<Check> {
+pub(super) fn compare(link: &Link, rpo: Option<f64>, rto: Option<f64>) -> Option<Check> {
     let Objective { rpo_seconds, rto_seconds } = link.spec.objective;
     let parts = [
         ("RPO", rpo_seconds, rpo, format!("causeway link show {}", link.spec.name)),

@@ -7,12 +7,11 @@ use causeway_api::readiness::{Readiness, Verdict};
 use causeway_api::site::SiteReadiness;
 use causeway_core::name::Name;
 use causeway_core::site::{Site, SiteSpec};
-use causeway_core::state::State;
 use futures::StreamExt as _;
 use tokio::time::sleep;
 
 use super::links_of;
-use crate::context::Context;
+use crate::context::{Asker, Context};
 use crate::readiness;
 
 /// Number of links that are checked at the same time. All of them share one probe permit.
@@ -21,10 +20,10 @@ const CONCURRENCY: usize = 8;
 /// Timeout of the whole check. Shorter than that of the command line, so that it gets the results so far.
 const TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Checks the links. `view` is the part of `whole` that the user may see.
-pub async fn assess(context: &Context, whole: &State, view: &State, site: &Site, sees_buses: bool) -> SiteReadiness {
-    let links = futures::stream::iter(links_of(view, site));
-    let checks = links.map(|(_, link)| async { readiness::assess(context, whole, view, link, sees_buses).await.0 });
+/// Checks the links.
+pub async fn assess(context: &Context, asker: Asker<'_>, site: &Site) -> SiteReadiness {
+    let links = futures::stream::iter(links_of(asker.view, site));
+    let checks = links.map(|(_, link)| async { readiness::assess(context, asker, link).await.readiness });
     let checked = checks.buffer_unordered(CONCURRENCY).take_until(sleep(TIMEOUT));
     summed(&site.spec, checked.map(|link| (link.link.clone(), link)).collect().await)
 }
@@ -66,6 +65,7 @@ mod tests {
                 lag_messages: Some(10),
                 rto_seconds: Some(seconds),
                 checks: Vec::new(),
+                unchecked: Vec::new(),
             };
             (name(link), readiness)
         };

@@ -3,18 +3,24 @@
 //!
 //! If the last two are refused or not supported, the result is `None` and never a guess.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde_json::Value;
 
-use super::{Client, body_json, with_address};
-use crate::error::{Class, Error};
-use crate::route::{BrokerInfo, brokers_from_json};
-use crate::wire::code::request;
-use crate::wire::frame::Fields;
+use super::{Client, Peer, body_json};
+use crate::error::{Class, Error, cap};
+use crate::route::BrokerInfo;
+use crate::sessions::Purpose;
+use crate::wire::code::{request, response};
+use crate::wire::frame::{Fields, Frame};
 
 /// Value of `storeType` for queues in RocksDB.
 const ROCKSDB: &str = "defaultRocksDB";
+
+/// Some settings of a broker, by name. Never all of them, because they can include passwords.
+pub type BrokerSettings = BTreeMap<&'static str, String>;
 
 /// Configuration of a broker. `None` for values that the broker does not return.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -109,6 +115,8 @@ pub struct BrokerRuntime {
     /// Broker clock when it responded, in ms since 1970; up to 999 ms too low. Brokers do not return their time, only
     /// the time when the store was opened and the whole seconds since then, both by the same clock.
     pub clock_ms: Option<i64>,
+    /// Used space on the disk of the commit log or that of the queues, whichever is fuller, in percent.
+    pub disk_percent: Option<u32>,
 }
 
 impl BrokerRuntime {
@@ -122,11 +130,20 @@ impl BrokerRuntime {
         let text = |name: &str| entry(name).and_then(Value::as_str);
         let up_ms = text("runtime").and_then(whole_seconds).and_then(|seconds| seconds.checked_mul(1_000));
         Self {
+            disk_percent: ["commitLogDiskRatio", "consumeQueueDiskRatio"]
+                .into_iter()
+                .filter_map(|name| percent(text(name)?))
+                .max(),
             version: text("brokerVersionDesc").map(str::to_owned),
             dispatch_behind_bytes: number("dispatchBehindBytes").map(|bytes| u64::try_from(bytes).unwrap_or(0)),
             clock_ms: number("bootTimestamp").zip(up_ms).and_then(|(boot, up)| boot.checked_add(up)),
         }
     }
+}
+
+/// Parses a ratio such as `0.96`. Brokers write -1 if they do not know it.
+fn percent(ratio: &str) -> Option<u32> {
+    format!("{:.0}", ratio.parse::<f64>().ok()? * 100.0).parse().ok()
 }
 
 /// Parses `[ 1 days, 2 hours, 3 minutes, 4 seconds ]`. From a thousand days on Java groups the digits by the broker's
@@ -163,18 +180,39 @@ impl Client {
         Ok(brokers)
     }
 
-    /// Brokers of all clusters that are registered at the name servers of this client.
-    pub(super) async fn registered_brokers(&self) -> Result<Vec<BrokerInfo>, Error> {
-        let (address, answer) = self.ask_name_servers(request::GET_BROKER_CLUSTER_INFO, Fields::new()).await?;
-        let read = brokers_from_json(&body_json(&address, &answer)?);
-        read.map_err(|error| with_address(error, &address))
+    /// Runtime information of a broker's master; `None` if the broker refuses the request or fails at it. It is costly:
+    /// brokers of 5.x walk their timer wheel for it.
+    pub async fn broker_runtime(&self, broker: &str) -> Result<Option<BrokerRuntime>, Error> {
+        Ok(self
+            .runtime_table(broker, self.inner.settings.request_timeout)
+            .await?
+            .as_ref()
+            .map(BrokerRuntime::from_json))
     }
 
-    /// Runtime information of a broker's master; `None` if the broker refuses the request.
-    pub async fn broker_runtime(&self, broker: &str) -> Result<Option<BrokerRuntime>, Error> {
-        let asked = self.ask_master_named(broker, request::GET_BROKER_RUNTIME_INFO, Fields::new()).await;
-        let Some((master, answer)) = if_supported(asked)? else { return Ok(None) };
-        Ok(Some(BrokerRuntime::from_json(&body_json(&master, &answer)?)))
+    pub(super) async fn runtime_table(&self, broker: &str, timeout: Duration) -> Result<Option<Value>, Error> {
+        let client = self.administration();
+        let master = client.master_named(broker).await?;
+        let peer = Peer { address: &master, broker: Some(broker), purpose: Purpose::Ask };
+        let asked = Frame::request(request::GET_BROKER_RUNTIME_INFO, Fields::new(), Bytes::new());
+        let (answer, _) = client
+            .ask_over(peer, asked, timeout)
+            .await
+            .inspect_err(|_| client.inner.directory.mark_master_stale(broker))?;
+        if answer.code == response::SUCCESS {
+            return body_json(&master, &answer).map(Some);
+        }
+        let refused = Error::refused(&master, answer.code, answer.remark.as_deref());
+        // Brokers of 5.1.4 with an IPv6 address always throw an exception.
+        if refused.class() == Some(Class::Other) { Ok(None) } else { if_supported(Err(refused)) }
+    }
+
+    /// These settings of a broker's master, as far as it has them; `None` if the broker refuses the request.
+    pub async fn broker_settings(&self, broker: &str, names: &[&'static str]) -> Result<Option<BrokerSettings>, Error> {
+        let asked = self.ask_master_named(broker, request::GET_BROKER_CONFIG, Fields::new()).await;
+        let Some((_, answer)) = if_supported(asked)? else { return Ok(None) };
+        let text = String::from_utf8_lossy(&answer.body);
+        Ok(Some(names.iter().filter_map(|name| Some((*name, cap(&value_of(&text, name)?)))).collect()))
     }
 
     /// Configuration of a broker's master; `None` if the broker refuses the request.

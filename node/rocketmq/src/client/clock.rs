@@ -1,4 +1,4 @@
-//! Clocks of brokers (GET_BROKER_RUNTIME_INFO).
+//! Clocks and disks of brokers (GET_BROKER_RUNTIME_INFO).
 //!
 //! A broker stamps messages with its own clock. Times of this machine must be converted before they are compared with
 //! store times. Brokers do not return their time, only the time when the store was opened and the whole seconds since
@@ -8,13 +8,21 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Client;
 use crate::error::Error;
 
 /// Time after which a clock is read again. Brokers need up to seconds for a response.
 const LIFETIME: Duration = Duration::from_secs(600);
+
+/// The same for a disk. Brokers check theirs every ten seconds.
+const DISK_LIFETIME: Duration = Duration::from_secs(5);
+
+/// A broker rests for this multiple of the time that its answer took.
+const REST_FACTOR: u32 = 50;
+
+const ALIVE_WITHIN: Duration = Duration::from_secs(2);
 
 /// Range of the time by which a broker's clock is ahead of this machine's, in ms. Negative if it is behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +58,9 @@ pub(crate) struct BrokerClocks {
 struct Measured {
     at: Instant,
     difference: Option<ClockDifference>,
+    disk_percent: Option<u32>,
+    /// Time for which the broker is left alone, however new a figure is wanted.
+    rest: Duration,
 }
 
 impl BrokerClocks {
@@ -66,17 +77,47 @@ impl Client {
     /// Difference between the clocks of a broker's master and this machine, at most ten minutes old; `None` if the
     /// broker does not report its clock. Concurrent callers share a request.
     pub async fn clock_difference(&self, broker: &str) -> Result<Option<ClockDifference>, Error> {
+        Ok(self.measure(broker, LIFETIME).await?.difference)
+    }
+
+    /// Used space on the disks of a broker's master in percent, at most five seconds old. `None` if it does not tell
+    /// within `patience`, or still rests after a slow answer.
+    pub async fn disk_percent(&self, broker: &str, patience: Duration) -> Option<u32> {
+        let (client, broker) = (self.clone(), broker.to_owned());
+        // Outlasts the caller, so that a slow broker is noted. At most one request is in flight.
+        let limit = self.inner.settings.request_timeout.saturating_mul(2);
+        let measuring =
+            tokio::spawn(async move { timeout(limit, client.measure(&broker, DISK_LIFETIME)).await.ok()?.ok() });
+        let measured = timeout(patience, measuring).await.ok()?.ok()??;
+        measured.disk_percent.filter(|_| measured.at.elapsed() < DISK_LIFETIME)
+    }
+
+    async fn measure(&self, broker: &str, lifetime: Duration) -> Result<Measured, Error> {
         let known = self.inner.clocks.of(broker);
         let mut known = known.lock().await;
-        if let Some(measured) = known.filter(|measured| measured.at.elapsed() < LIFETIME) {
-            return Ok(measured.difference);
+        let is_recent = |measured: &Measured| measured.at.elapsed() < lifetime.max(measured.rest);
+        if let Some(measured) = known.filter(is_recent) {
+            return Ok(measured);
         }
-        let asked = now();
-        let runtime = self.broker_runtime(broker).await?;
-        let clock = runtime.and_then(|runtime| runtime.clock_ms);
-        let difference = clock.map(|reported| ClockDifference::between(reported, asked, now()));
-        *known = Some(Measured { at: Instant::now(), difference });
-        Ok(difference)
+        let (asked, began) = (now(), Instant::now());
+        let measured = match self.broker_runtime(broker).await {
+            // The broker is alive, and only too slow for this request.
+            Err(Error::Timeout { .. }) if timeout(ALIVE_WITHIN, self.answers(broker)).await == Ok(true) => {
+                let difference = known.and_then(|known| known.difference);
+                Measured { at: Instant::now(), difference, disk_percent: None, rest: LIFETIME }
+            }
+            runtime => {
+                let runtime = runtime?.unwrap_or_default();
+                let difference = runtime.clock_ms.map(|reported| ClockDifference::between(reported, asked, now()));
+                Measured {
+                    at: Instant::now(),
+                    difference,
+                    disk_percent: runtime.disk_percent,
+                    rest: began.elapsed().saturating_mul(REST_FACTOR).min(LIFETIME),
+                }
+            }
+        };
+        Ok(*known.insert(measured))
     }
 
     /// Time by which a broker's clock is certainly ahead of this machine's, in ms. Negative if it is behind. Zero if

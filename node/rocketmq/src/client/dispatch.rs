@@ -11,15 +11,16 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use super::broker::if_supported;
-use super::{Client, body_json};
+use super::Client;
 use crate::error::Error;
 use crate::shared_request::SharedRequest;
-use crate::wire::code::request;
-use crate::wire::frame::Fields;
+
+/// Timeout of the table. A starved broker needs half a minute, and a retry would only take another of its threads.
+const SLOW_TABLE: Duration = Duration::from_secs(60);
 
 const SYNC_FLUSH: &str = "SYNC_FLUSH";
 
@@ -72,10 +73,9 @@ impl Client {
     }
 
     async fn fetch_dispatch(&self, broker: &str) -> Result<Option<Dispatched>, Error> {
-        let runtime = self.ask_master_named(broker, request::GET_BROKER_RUNTIME_INFO, Fields::new());
-        let (asked, limits) = tokio::join!(runtime, self.broker_limits(broker));
-        let (Some((master, answer)), limits) = (if_supported(asked)?, limits?) else { return Ok(None) };
-        let Some(table) = Table::read(&body_json(&master, &answer)?) else { return Ok(None) };
+        // A silent broker fails the second request within the usual timeout.
+        let (runtime, limits) = tokio::try_join!(self.runtime_table(broker, SLOW_TABLE), self.broker_limits(broker))?;
+        let Some(table) = runtime.as_ref().and_then(Table::read) else { return Ok(None) };
         let shows_flushed_only = limits.as_ref().is_none_or(|limits| limits.flush.as_deref() == Some(SYNC_FLUSH));
         let deferred = limits.is_some_and(|limits| limits.rocksdb_queues);
         let unflushed = if shows_flushed_only { table.unflushed } else { 0 };

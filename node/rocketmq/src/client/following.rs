@@ -68,7 +68,8 @@ impl Client {
     /// Topics of a group if its consumers are connected to a broker and broadcast; otherwise none.
     pub async fn broadcast_topics(&self, broker: &str, group: &str) -> Result<BTreeSet<String>, Error> {
         let fields = [("consumerGroup", group)].into_iter().collect();
-        let (master, answer) = match self.ask_master_named(broker, request::GET_CONSUMER_CONNECTION_LIST, fields).await {
+        let (master, answer) = match self.ask_master_named(broker, request::GET_CONSUMER_CONNECTION_LIST, fields).await
+        {
             Err(Error::Refused { code: response::CONSUMER_NOT_ONLINE, .. }) => return Ok(BTreeSet::new()),
             answered => answered?,
         };

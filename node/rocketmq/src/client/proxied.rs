@@ -83,7 +83,7 @@ struct Announcement {
 
 impl Client {
     /// Client ids of the consumers of a group that are connected to proxies in cluster mode.
-    pub(super) async fn proxied_consumers(&self, group: &str) -> Result<BTreeSet<String>, Error> {
+    pub async fn proxied_consumers(&self, group: &str) -> Result<BTreeSet<String>, Error> {
         let client = self.administration();
         let mut known = client.inner.proxied.0.lock().await;
         if known.read_at.is_none_or(|at| at.elapsed() >= REUSE) {

@@ -170,7 +170,7 @@ impl Client {
     }
 }
 
-fn encode(queue: &Queue, message: &OutgoingBatch, group: &str, is_typed: bool) -> Result<Frame, Refusal> {
+pub(super) fn encode(queue: &Queue, message: &OutgoingBatch, group: &str, is_typed: bool) -> Result<Frame, Refusal> {
     if sys_flag::for_resend(message.sys_flag) != message.sys_flag {
         return Err(Refusal::Illegal(format!("sysFlag {:#x} has bits that hide or corrupt a copy", message.sys_flag)));
     }

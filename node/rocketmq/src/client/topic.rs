@@ -16,7 +16,7 @@ use super::{Client, body_json, with_address};
 use crate::error::{Class, Error};
 use crate::route::{BrokerInfo, Permission, topics_from_json};
 use crate::wire::code::request;
-use crate::wire::frame::Fields;
+use crate::wire::frame::{Fields, Frame};
 
 /// Required by the request but not used by the broker.
 const AUTO_CREATE_KEY: &str = "TBW102";
@@ -26,6 +26,9 @@ const GROUP_TOPICS: [&str; 2] = ["%RETRY%", "%DLQ%"];
 
 /// Timeout for changing one topic at a slave. It is short, because a failover waits for it.
 const SLAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Maximum number of topics that are read one by one.
+const SINGLE_READS: usize = 4;
 
 /// Settings of a topic on one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,8 +145,13 @@ impl Client {
             code = request::GET_TOPICS_BY_CLUSTER;
             fields.push("cluster", cluster);
         }
-        let (address, answer) = administration.ask_name_servers(code, fields).await?;
-        topics_from_json(&body_json(&address, &answer)?).map_err(|error| with_address(error, &address))
+        let (first, others) = administration.ask_every_name_server(code, fields).await?;
+        let read = |(address, answer): &(Arc<str>, Frame)| {
+            topics_from_json(&body_json(address, answer)?).map_err(|error| with_address(error, address))
+        };
+        let topics: BTreeSet<String> =
+            read(&first)?.into_iter().chain(others.iter().flat_map(read).flatten()).collect();
+        Ok(topics.into_iter().collect())
     }
 
     /// Settings of a topic on every master that has it; `None` if no master has it.
@@ -237,6 +245,28 @@ impl Client {
         let master = self.master_named(broker).await?;
         let found = self.settings_of(&master, topics).await?.into_iter();
         Ok(found.map(|(topic, settings)| (topic, settings.permission.is_writable())).collect())
+    }
+
+    /// Settings of the given topics on a broker's master. Many are read in one request.
+    pub async fn topics_on(&self, broker: &str, topics: &[String]) -> Result<BTreeMap<String, TopicSettings>, Error> {
+        if topics.len() <= SINGLE_READS {
+            return self.settings_of(&self.master_named(broker).await?, topics).await;
+        }
+        Ok(self.topic_table(broker, &topics.iter().map(String::as_str).collect()).await?.topics)
+    }
+
+    /// Makes a master register a topic at the name servers again, while `goes_on` returns true. Brokers of 5.x skip an
+    /// update that changes nothing, so this changes the filter type, on which no delivery depends, and sets it back.
+    pub async fn register_again(&self, broker: &str, topic: &str, goes_on: impl Fn() -> bool) -> Result<(), Error> {
+        let Some(present) = self.topic_settings_on(broker, topic).await? else { return Ok(()) };
+        let present = TopicSettings { attributes: BTreeMap::new(), ..present };
+        let other = if present.filter_type == "MULTI_TAG" { "SINGLE_TAG" } else { "MULTI_TAG" };
+        for settings in [&TopicSettings { filter_type: other.to_owned(), ..present.clone() }, &present] {
+            if goes_on() {
+                self.create_topic_on(broker, topic, settings).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Settings of the given topics on a master. Brokers of 4.x return only the full table.

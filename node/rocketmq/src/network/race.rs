@@ -20,7 +20,10 @@ type Attempt<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 /// Starts an attempt for each address, shortly after the previous one or as soon as one has failed. Returns the first
 /// success, or the last failure. All attempts begin within half of `time`, so that an address that does not answer
 /// leaves time to the others.
-pub(super) async fn race<'a, T, F>(
+///
+/// # Errors
+/// That of the last attempt, if all have failed.
+pub async fn race<'a, T, F>(
     addresses: Vec<SocketAddr>,
     time: Duration,
     connect: impl Fn(SocketAddr) -> F,

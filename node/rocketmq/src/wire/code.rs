@@ -48,6 +48,10 @@ pub mod request {
     pub const GET_TOPIC_STATS_INFO: i32 = RequestCode::GetTopicStatsInfo.to_i32();
     /// Connected consumers of a group.
     pub const GET_CONSUMER_CONNECTION_LIST: i32 = RequestCode::GetConsumerConnectionList.to_i32();
+    /// Connected producers of all groups.
+    pub const GET_ALL_PRODUCER_INFO: i32 = RequestCode::GetAllProducerInfo.to_i32();
+    /// Groups that a broker tells to pop.
+    pub const GET_ALL_MESSAGE_REQUEST_MODE: i32 = RequestCode::GetAllMessageRequestMode.to_i32();
     /// Deletes a consumer group from one broker.
     pub const DELETE_SUBSCRIPTIONGROUP: i32 = RequestCode::DeleteSubscriptionGroup.to_i32();
     /// Offsets of a group in each queue of a broker, and the ends of these queues.
@@ -112,6 +116,8 @@ pub mod request {
         GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
         GET_TOPIC_STATS_INFO,
         GET_CONSUMER_CONNECTION_LIST,
+        GET_ALL_PRODUCER_INFO,
+        GET_ALL_MESSAGE_REQUEST_MODE,
         DELETE_SUBSCRIPTIONGROUP,
         GET_CONSUME_STATS,
         DELETE_TOPIC_IN_BROKER,

@@ -23,10 +23,6 @@ async fn the_next_name_server_is_asked_when_one_is_down_or_does_not_know() {
     let name_servers = vec![nobody().await, ignorant.address(), stub.address()];
     let client = Client::new(ClientSettings { name_servers, ..settings(&stub) }).unwrap();
     assert_eq!(client.route("t").await.unwrap().readable_queues().len(), 2);
-    // The name server that knew the topic now comes first.
-    let before = ignorant.requests(request::GET_ROUTEINFO_BY_TOPIC);
-    client.refresh_route("t").await.unwrap();
-    assert_eq!(ignorant.requests(request::GET_ROUTEINFO_BY_TOPIC), before);
 }
 
 #[tokio::test]

@@ -105,9 +105,9 @@ pub enum LinkCommand {
         #[arg(long, value_name = "INSTANCE")]
         to: String,
         /// Time for which producers may use old routes, in seconds: twice the time after which clients ask
-        /// for routes
-        #[arg(long, default_value_t = 60, value_name = "SECONDS")]
-        route_seconds: u32,
+        /// for routes; by default 0 if all clients follow, otherwise 60
+        #[arg(long, value_name = "SECONDS")]
+        route_seconds: Option<u32>,
         /// Users of the instance that producers leave, separated by commas: its access control (RocketMQ's ACL 2.0)
         /// keeps them from sending there until producers are to come back
         #[arg(long, value_name = "USERS", default_value = "", hide_default_value = true)]
@@ -135,6 +135,11 @@ pub enum LinkCommand {
         /// Options of every change.
         #[command(flatten)]
         change: Change,
+    },
+    /// List the producers and consumers at both instances, and whether they follow a move
+    Clients {
+        /// The link
+        name: String,
     },
     /// Check whether the standby is ready to take over, with RPO and RTO; exit code 1 where it is not
     Readiness {

@@ -136,9 +136,9 @@ pub struct SiteArguments {
 #[derive(Debug, Args)]
 pub struct SiteSwitchover {
     /// Time for which producers may use old routes, in seconds: twice the time after which clients ask
-    /// for routes
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
-    pub route_seconds: u32,
+    /// for routes; by default 0 if all clients follow, otherwise 60
+    #[arg(long, value_name = "SECONDS")]
+    pub route_seconds: Option<u32>,
     /// Options of every operation.
     #[command(flatten)]
     pub options: MoveOptions,

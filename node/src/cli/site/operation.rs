@@ -31,7 +31,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const PLAN_MODE: u32 = 0o644;
 
 pub(super) fn switchover(session: &mut Session, to: Side, arguments: &SiteSwitchover) -> Result<Exit, Failure> {
-    begin(session, &format!("switchover?route_seconds={}", arguments.route_seconds), to, &arguments.options)
+    let wait = arguments.route_seconds.map(|seconds| format!("route_seconds={seconds}")).unwrap_or_default();
+    begin(session, &format!("switchover?{wait}"), to, &arguments.options)
 }
 
 /// Starts, previews or saves an operation. `request` is its verb with the start of its query.

@@ -36,7 +36,8 @@ fn between(began: Timestamp, ended: Timestamp) -> String {
 /// Bound for the loss of a link that moves.
 fn loss(kind: OperationKind, lost_seconds: Option<u64>) -> String {
     match (kind, lost_seconds) {
-        (OperationKind::Switchover, _) => "nothing".to_owned(),
+        (OperationKind::Switchover, Some(0)) => "nothing".to_owned(),
+        (OperationKind::Switchover, _) => "what its plan names".to_owned(),
         (OperationKind::Failover, Some(seconds)) => format!("the last {seconds} s"),
         (OperationKind::Failover, None) => UNKNOWN.to_owned(),
     }

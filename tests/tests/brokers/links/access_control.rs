@@ -199,7 +199,7 @@ fn fenced_users_cannot_send_until_the_switch_back_and_keep_their_rights() {
     assert!(shown.contains("shop, web may not send to source"), "{shown}");
     assert!(fixture.node.get("/v1/audit").to_string().contains("fenced_users"));
     java::send(&fixture.target.access(), SOURCE, &messages(ORDERS..ORDERS + 20));
-    wait(&fixture.node, LINK, "the way back", |link| link["figures"]["streams"] == 2);
+    wait(&fixture.node, "/v1/streams/dr.back.orders", "the way back", |stream| stream["state"] == "running");
     // Both queues, with the messages that were sent to a closed topic.
     let sent = i64::try_from(ORDERS + 20).unwrap() / 2;
     fixture.node.wait_stream("dr.back.orders", "through", |_| {

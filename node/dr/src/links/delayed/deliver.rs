@@ -23,9 +23,10 @@ use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
+use crate::links::CONCURRENCY;
 use crate::links::delayed::destination::{Fate, Recipient};
 use crate::links::delayed::stored::Kept;
-use crate::links::switchover_driver::{CONCURRENCY, SwitchoverDriver};
+use crate::links::switchover_driver::SwitchoverDriver;
 
 /// Number of records per read.
 const PULL: u32 = 32;

@@ -11,6 +11,9 @@ use causeway_runtime::queue_life::unreadable_queues;
 use crate::links::drift::align::Change;
 use crate::links::drift::{Difference, Remedy, Setting};
 
+/// Name of the difference for queues that take messages and cannot be read.
+pub(super) const UNREADABLE_QUEUES: &str = "unreadable_queues";
+
 /// Message type of ordered topics.
 const ORDERED: &str = "FIFO";
 
@@ -140,7 +143,7 @@ impl TopicPair<'_> {
                        mqadmin updateTopic";
         let values = (here.to_string(), there.to_string());
         let remedy = Remedy::ByHand(by_hand.to_owned());
-        (here > 0).then(|| self.difference("unreadable_queues", (&values.0, &values.1), why, remedy))
+        (here > 0).then(|| self.difference(UNREADABLE_QUEUES, (&values.0, &values.1), why, remedy))
     }
 
     /// Reports missing permissions, except the one removed intentionally. Additional ones are not drift.

@@ -1,7 +1,7 @@
 //! When a switchover has drained, and what it waits for.
 
 use causeway_core::ids::StreamId;
-use causeway_core::operation::OperationKind;
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, OperationKind, OperationStep};
 use causeway_core::source_queue::SourceQueue;
 use causeway_test_support::replica::{name, queue as source};
 use causeway_test_support::two_streams::{partition_at, with_a_link};
