@@ -27,7 +27,7 @@ use crate::cli::language::own;
 use crate::cli::stream_text::query;
 use crate::cli::table::{Column, Table, Tone};
 use crate::cli::wait::{Goal, wait};
-use crate::cli::{Session, yaml};
+use crate::cli::{Session, stream, yaml};
 
 /// Kinds of objects in a file, in the order of their creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -399,7 +399,8 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
     };
     let mut found: Option<Failure> = None;
     for step in steps.iter().filter(|step| !waits(step)) {
-        let Err(mut failure) = step.ask(session, true) else { continue };
+        let refusal = |plan| stream::refusal(&plan).map(|failure| step.named(failure));
+        let Some(mut failure) = step.ask(session, true).map_or_else(Some, refusal) else { continue };
         if matches!(step.kind, Kind::Site | Kind::OfBus(_)) {
             // The node does not know yet what the file creates or allows before this object.
             let is_listed = steps.iter().any(|step| step.kind == Kind::AllowList);
@@ -425,6 +426,7 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
                 ErrorCode::NoSuchNetwork,
                 ErrorCode::NoSuchObject,
                 ErrorCode::DestinationNotAllowed,
+                ErrorCode::Unsupported,
             ]
             .into_iter()
             .any(|code| failure.has(code));

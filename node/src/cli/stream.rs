@@ -3,7 +3,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use causeway_api::{ConditionView, CreateStream, PartitionView, StreamPlan, StreamStatus, StreamView, Verdict};
+use causeway_api::{
+    ConditionView, CreateStream, Finding, PartitionView, StreamPlan, StreamStatus, StreamView, Verdict,
+};
 use causeway_core::format::time;
 use causeway_core::ids::StreamId;
 use causeway_core::run_state::RunState;
@@ -13,12 +15,12 @@ use serde_json::{Value, json};
 use crate::cli::Session;
 use crate::cli::args::stream::{CreateStreamArguments, StreamCommand, UpdateStreamArguments};
 use crate::cli::args::{Change, Format, Wait};
-use crate::cli::exit::{Exit, Failure, read};
+use crate::cli::exit::{Exit, Failure, known, read};
 use crate::cli::http::segment;
 use crate::cli::parse::start_text;
 use crate::cli::stream_text::{catch_up, catch_up_details, details, effects, plan, query, shown};
 use crate::cli::table::{Cell, Column, Table};
-use crate::cli::wait::{Goal, wait};
+use crate::cli::wait::{Goal, is_permanent, wait};
 use crate::cli::{failures, history, partition, preview, resolve, retired_queues, verify, verify_whole};
 
 /// Time within which a node usually checks the topics of a new stream.
@@ -59,12 +61,13 @@ fn create(session: &mut Session, arguments: CreateStreamArguments) -> Result<Exi
     options.put_into(&mut body)?;
     let answer = session.api.post(&format!("/v1/streams{}", query(change.dry_run)), Some(&body));
     let answer = answer.map_err(|failure| start.named_in("source.start", failure))?;
+    let refused = refusal(&answer);
     if session.format == Format::Json && !waiting.wait {
         session.screen.json(&answer);
-        return Ok(Exit::Done);
+        return Ok(refused.map_or(Exit::Done, |failure| failure.exit));
     }
     if change.dry_run {
-        return show_plan(session, &answer);
+        return refused.map_or_else(|| show_plan(session, &answer), Err);
     }
     if waiting.wait {
         return wait(session, &name, Goal::CaughtUp, waiting.timeout_seconds);
@@ -119,6 +122,19 @@ fn update(session: &mut Session, arguments: UpdateStreamArguments) -> Result<Exi
     session.screen.line(format!("stream {name} is changed"));
     session.screen.line(format!("  see from where on it holds: causeway stream rule-history {name}"));
     Ok(Exit::Done)
+}
+
+/// Findings of a stream's plan; none for any other answer.
+pub(super) fn findings(answer: &Value) -> Vec<Finding> {
+    serde_json::from_value::<StreamPlan>(answer.clone()).map(|plan| plan.findings).unwrap_or_default()
+}
+
+/// Reasons for which a planned stream could never run.
+pub(super) fn refusal(answer: &Value) -> Option<Failure> {
+    let failed = findings(answer).into_iter().filter(|finding| finding.verdict == Verdict::Failed);
+    let errors = failed.filter_map(|finding| finding.error);
+    let faults: Vec<_> = errors.filter(|error| known(&error.code).is_some_and(is_permanent)).collect();
+    Some(Failure { exit: Exit::of(known(&faults.first()?.code)?), faults, advice: None })
 }
 
 fn show_plan(session: &mut Session, answer: &Value) -> Result<Exit, Failure> {

@@ -145,6 +145,11 @@ fn what_keeps(stream: &StreamStatus) -> Option<ErrorCode> {
     }
 }
 
+/// True if a stream with this problem can never run between its topics, however long one waits.
+pub(super) fn is_permanent(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::Unsupported | ErrorCode::SameTopic)
+}
+
 fn judge(stream: Option<&StreamStatus>, sends: bool, goal: Goal) -> Verdict {
     let Some(stream) = stream else {
         return match goal {
@@ -159,6 +164,7 @@ fn judge(stream: Option<&StreamStatus>, sends: bool, goal: Goal) -> Verdict {
         (Goal::CaughtUp, RunState::Ready) if stream.desired == DesiredState::Ready => Verdict::Reached,
         (Goal::Paused, RunState::Paused) if stream.figures.in_flight_bytes == 0 => Verdict::Reached,
         (Goal::CaughtUp, RunState::Faulted | RunState::Deleting) => Verdict::Stuck,
+        (Goal::CaughtUp, RunState::Blocked) if what_keeps(stream).is_some_and(is_permanent) => Verdict::Stuck,
         // The partitions of a stream that was just resumed are still paused for a moment.
         (Goal::CaughtUp, RunState::Paused) if stream.desired == DesiredState::Paused => Verdict::Stuck,
         _ => Verdict::NotYet,
@@ -175,6 +181,8 @@ fn stuck(name: &str, stream: Option<&StreamStatus>) -> Failure {
     let mut failure = Failure::new(code, format!("{name} does not get there by itself: {why}")).exit(Exit::Failed);
     if condition.state == RunState::Faulted {
         failure = failure.advise(format!("action needed: causeway partition list {name}"));
+    } else if is_permanent(code) {
+        failure = failure.advise(format!("remove the cause, or the stream: causeway stream delete {name}"));
     }
     failure
 }
@@ -213,5 +221,14 @@ mod tests {
         assert_eq!(judge(Some(&draining), false, Goal::Paused), Verdict::NotYet);
         draining.desired = DesiredState::Paused;
         assert_eq!(judge(Some(&draining), false, Goal::CaughtUp), Verdict::Stuck);
+    }
+
+    #[test]
+    fn a_stream_that_can_never_run_ends_the_wait() {
+        for (code, expected) in [(ErrorCode::Unsupported, Verdict::Stuck), (ErrorCode::TopicMissing, Verdict::NotYet)] {
+            let mut stream = stream_in(RunState::Blocked);
+            stream.condition.code = Some(code.to_string());
+            assert_eq!(judge(Some(&stream), false, Goal::CaughtUp), expected);
+        }
     }
 }

@@ -108,7 +108,12 @@ fn refuse_types(fixture: &mut Fixture) {
     for (topic, attribute) in [("lite", "message.type=LITE"), ("batches", "queue.type=BatchCQ")] {
         fixture.source.admin().create_topic_with(&typed(topic, 1, attribute));
         assert!(refusal(fixture, topic, topic).contains(attribute));
-        create(fixture, topic);
+        let (from, to) = (format!("source/{topic}"), format!("target/{topic}"));
+        for option in ["--dry-run", "--wait"] {
+            let ended = fixture.node.command(&["stream", "create", topic, "--from", &from, "--to", &to, option]);
+            let error = String::from_utf8_lossy(&ended.stderr);
+            assert!(!ended.status.success() && error.contains("CWY-0307"), "{ended:?}");
+        }
         let why = fixture.node.wait_condition(topic, "blocked", Some("CWY-0307"));
         assert!(why.contains(attribute), "{why}");
     }
