@@ -152,6 +152,17 @@ impl Partition {
         Some(u64::try_from(end.saturating_sub(next)).unwrap_or_default())
     }
 
+    /// True if offsets do not tell which messages the target lacks: one of the queues has lost messages, or copying was
+    /// restarted and has no position yet.
+    #[must_use]
+    pub fn has_unknown_lag(&self) -> bool {
+        let is_restarted = self.checkpoint.is_none() && self.source_incarnation != Incarnation::default();
+        let fault = self.fault.as_ref().map(|raised| &raised.fault);
+        is_restarted
+            || matches!(fault, Some(Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. }))
+            || matches!(fault, Some(Fault::TargetLost { .. } | Fault::TargetTailGone { .. }))
+    }
+
     /// First source offset to which no rules were applied yet. Ahead of the checkpoint after a rewind.
     #[must_use]
     pub fn furthest(&self) -> i64 {

@@ -2,6 +2,7 @@
 //! snapshot. Unknown values are `None`, never zero.
 
 mod answers;
+mod ends;
 mod rests;
 
 use std::ops::Range;
@@ -85,6 +86,8 @@ pub struct PartitionGauge {
     runs: AtomicBool,
     /// The source may hold more than it has delivered, and does not say how much.
     has_unseen: AtomicBool,
+    /// The source queue was seen to end before what was copied, and no run has read it since.
+    has_shrunk: AtomicBool,
     /// Copying continues, slower than it could.
     slow: AtomicBool,
     retry_at: AtomicI64,
@@ -124,6 +127,7 @@ impl PartitionGauge {
             epoch: AtomicU64::new(epoch.0),
             runs: AtomicBool::new(false),
             has_unseen: AtomicBool::new(false),
+            has_shrunk: AtomicBool::new(false),
             slow: AtomicBool::new(false),
             retry_at: AtomicI64::new(UNKNOWN),
             answers: SourceAnswers::new(),
@@ -137,6 +141,7 @@ impl PartitionGauge {
     pub fn set_source(&self, next: i64, maximum: i64) {
         self.source_next.store(next, Ordering::Relaxed);
         self.source_maximum.store(maximum, Ordering::Relaxed);
+        self.has_shrunk.store(false, Ordering::Relaxed);
     }
 
     /// Same after a response of a slave. It may lag, so a higher end reported by its master is kept.
@@ -169,15 +174,6 @@ impl PartitionGauge {
     #[must_use]
     pub fn is_unread(&self) -> bool {
         self.answers.age() >= UNREAD
-    }
-
-    /// Sets the end of a source queue that nobody reads, as of `asked_at`. `copied` is the committed next offset.
-    pub fn set_source_end(&self, maximum: i64, copied: Option<i64>, asked_at: Timestamp) {
-        self.source_maximum.store(maximum, Ordering::Relaxed);
-        self.answers.looked();
-        if copied.max(known(&self.durable_next)).is_some_and(|next| next >= maximum) {
-            self.seen_empty_at.store(asked_at.0, Ordering::Relaxed);
-        }
     }
 
     /// Sets the first source offset that is not durable at the target, and the store timestamp (ms) of the newest
@@ -314,7 +310,8 @@ impl PartitionGauge {
         // An old response shows a backlog, which only grows, but not that there is none.
         let holds = |maximum: &i64| self.answers.age() < EMPTY || durable_next.is_none_or(|next| next < *maximum);
         let is_silent = self.answers.is_overdue() || self.has_unseen.load(Ordering::Relaxed);
-        let source_maximum = known(&self.source_maximum).filter(|_| !is_silent).filter(holds);
+        let is_comparable = !self.has_shrunk.load(Ordering::Relaxed);
+        let source_maximum = known(&self.source_maximum).filter(|_| is_comparable && !is_silent).filter(holds);
         PartitionFigures {
             counts_since: self.counts_since,
             read_path,
@@ -340,7 +337,7 @@ impl PartitionGauge {
             durable_next,
             newest_store_timestamp: known(&self.newest_store_timestamp),
             source_clock_ahead: self.source_clock_ahead.load(Ordering::Relaxed),
-            caught_up_at: self.caught_up_at().max(known(&self.seen_empty_at).map(Timestamp)),
+            caught_up_at: self.complete_at().filter(|_| is_comparable),
             checkpoint_at: known(&self.checkpoint_at).map(Timestamp),
             verified: self.verified().clone(),
         }

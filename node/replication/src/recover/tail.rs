@@ -82,6 +82,13 @@ pub(crate) struct OwnCopy {
 }
 
 impl CopyFinder {
+    /// Finder of the partition that made a copy, and the copy's provenance; none for any other record.
+    pub(crate) fn of(record: &Record) -> Option<(Self, Provenance<'_>)> {
+        let copy = Provenance::parse(record.property(PROPERTY)?).ok().filter(|copy| copy.kind == Kind::Copy)?;
+        let source = QueueId { broker: copy.broker.to_string(), queue: copy.queue };
+        Some((Self { stream: copy.stream, source, incarnation: copy.incarnation }, copy))
+    }
+
     /// Parses a target record as a copy of this partition; none if it is anything else.
     pub(crate) fn recognise(&self, record: &Record) -> Option<OwnCopy> {
         let provenance = Provenance::parse(record.property(PROPERTY)?).ok()?;

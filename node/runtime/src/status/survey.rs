@@ -227,8 +227,12 @@ fn is_present(measured: Epoch, committed: &Partition) -> bool {
 /// has ended, its end is committed as well.
 fn with_committed(figures: PartitionFigures, committed: &Partition) -> PartitionFigures {
     let checkpoint = committed.checkpoint.as_ref().map(|checkpoint| checkpoint.source_next);
+    let figures = PartitionFigures { durable_next: figures.durable_next.max(checkpoint), ..figures };
+    if committed.has_unknown_lag() {
+        return PartitionFigures { source_maximum: None, caught_up_at: None, ..figures };
+    }
     let source_maximum = committed.queue.phase.end().map(|end| end.end).or(figures.source_maximum);
-    PartitionFigures { durable_next: figures.durable_next.max(checkpoint), source_maximum, ..figures }
+    PartitionFigures { source_maximum, ..figures }
 }
 
 /// Deleted streams with runs that have not ended here, and the number of those runs.

@@ -225,3 +225,22 @@ fn a_survey_puts_every_partition_to_its_stream() {
     let alone = super::survey_one(&view, &board, seen[0].committed);
     assert_eq!(alone.condition, seen[0].condition);
 }
+
+#[test]
+fn lag_and_rpo_are_unknown_after_either_queue_has_lost_messages() {
+    let gauge = PartitionGauge::new(Epoch(1), Timestamp(0));
+    gauge.set_durable(100, None);
+    gauge.set_source_end(100, Some(100), Timestamp(1));
+    for (fault, is_known) in [
+        (Fault::SourceGap { from: 3, to: 9 }, true),
+        (Fault::SourceRolledBack { copied: 100, maximum: 30 }, false),
+        (Fault::SourceDiverged { offset: 99 }, false),
+        (Fault::TargetLost { queue: "a/0".to_owned(), below: 0 }, false),
+    ] {
+        let mut committed = partition();
+        committed.fault = Some(RaisedFault { fault, since: Timestamp(0) });
+        let figures = super::with_committed(gauge.figures(), &committed);
+        let shown = [figures.lag_messages().is_some(), rpo_seconds(&figures, Timestamp(2)).is_some()];
+        assert_eq!(shown, [is_known; 2], "{:?}", committed.fault);
+    }
+}

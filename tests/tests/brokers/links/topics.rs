@@ -80,6 +80,9 @@ fn a_link_copies_every_topic_and_new_ones() {
     succeeded(&node.command(&["link", "update", "dr", "--exclude-none"]));
     node.wait_through("dr.payments", 40);
 
+    java::consume(&source.access(), "payments", "billing", "number", Some(10));
+    wait(&node, GROUPS, "the group's progress", |found| group(found, "billing")["repeated_messages"] == 0);
+
     // A deleted topic is reported, and its copy stays.
     source.admin().delete_topic("payments");
     let gone = wait(&node, LINK, "the topic that is gone", |link| link["gone"] == json!(["payments"]));
@@ -88,6 +91,22 @@ fn a_link_copies_every_topic_and_new_ones() {
     assert_eq!(numbers(&copies), expected(0..80, |_| true));
     let shown = succeeded(&node.command(&["link", "show", "dr"]));
     assert!(shown.contains("payments does not exist any more") && shown.contains("orders-3"), "{shown}");
+
+    // Created again, it has an unknown lag. After a restart, the group follows into the new copies.
+    source.admin().create_topic("payments", QUEUES);
+    java::send(&source.access(), "payments", &messages(100..130));
+    node.wait_for("/v1/streams/dr.payments", "both faults", 3 * super::STATUS_TIMEOUT, |stream| {
+        stream["partition_states"]["faulted"] == QUEUES
+    });
+    let figures = &node.get(LINK)["figures"];
+    assert!(figures["lag_messages"].is_null() && figures["rpo_seconds"].is_null(), "{figures}");
+    succeeded(&node.command(&["stream", "resolve", "dr.payments", "--all", "--restart", "earliest"]));
+    node.wait_through("dr.payments", 15);
+    java::consume(&source.access(), "payments", "billing", "number", Some(10));
+    let offset = |cluster: &Cluster, queue| cluster.admin().group_offset(0, "billing", "payments", queue);
+    wait(&node, GROUPS, "the group among the new copies", |_| {
+        (0..QUEUES).all(|queue| offset(&target, queue) == offset(&source, queue).map(|offset| offset + 40))
+    });
 }
 
 #[test]
