@@ -80,6 +80,10 @@ pub struct PartitionGauge {
     caught_up_at: AtomicI64,
     /// Same while no run reads the source.
     seen_empty_at: AtomicI64,
+    /// Same as concluded from a pull that an answering broker holds.
+    quiet_at: AtomicI64,
+    /// The master answered last, and nothing has contradicted it since.
+    trusts_poll: AtomicBool,
     checkpoint_at: AtomicI64,
     read_path: AtomicU64,
     epoch: AtomicU64,
@@ -122,6 +126,8 @@ impl PartitionGauge {
             source_clock_ahead: AtomicI64::new(0),
             caught_up_at: AtomicI64::new(UNKNOWN),
             seen_empty_at: AtomicI64::new(UNKNOWN),
+            quiet_at: AtomicI64::new(UNKNOWN),
+            trusts_poll: AtomicBool::new(false),
             checkpoint_at: AtomicI64::new(UNKNOWN),
             read_path: AtomicU64::new(PATH_UNKNOWN),
             epoch: AtomicU64::new(epoch.0),
@@ -142,12 +148,14 @@ impl PartitionGauge {
         self.source_next.store(next, Ordering::Relaxed);
         self.source_maximum.store(maximum, Ordering::Relaxed);
         self.has_shrunk.store(false, Ordering::Relaxed);
+        self.trusts_poll.store(true, Ordering::Relaxed);
     }
 
     /// Same after a response of a slave. It may lag, so a higher end reported by its master is kept.
     pub fn set_source_of_slave(&self, next: i64, maximum: i64) {
         self.source_next.store(next, Ordering::Relaxed);
         self.source_maximum.fetch_max(maximum, Ordering::Relaxed);
+        self.trusts_poll.store(false, Ordering::Relaxed);
     }
 
     /// Records that a request is pending, which the source should answer within this time.
@@ -168,6 +176,7 @@ impl PartitionGauge {
     /// Records that the source cannot be asked, so that its content is unknown until its next response.
     pub fn source_lost(&self) {
         self.answers.lost();
+        self.trusts_poll.store(false, Ordering::Relaxed);
     }
 
     /// Returns true if nobody reads the source, so that its end has to be asked for.
@@ -205,6 +214,7 @@ impl PartitionGauge {
     pub fn set_caught_up(&self, now: Timestamp) {
         if !self.has_unseen.load(Ordering::Relaxed) {
             self.caught_up_at.store(now.0, Ordering::Relaxed);
+            self.quiet_at.store(UNKNOWN, Ordering::Relaxed);
         }
     }
 

@@ -65,10 +65,13 @@ impl SourceAnswers {
 
     /// Time since the end of the source was known. Zero while a poll waits: the source answers as soon as it has more.
     pub(super) fn age(&self) -> Duration {
-        let due = self.due.load(Ordering::Relaxed);
-        let is_polled = due != NOTHING && !self.is_overdue();
         let age = self.now().saturating_sub(self.seen.load(Ordering::Relaxed));
-        if is_polled { Duration::ZERO } else { Duration::from_millis(age) }
+        if self.is_polled() { Duration::ZERO } else { Duration::from_millis(age) }
+    }
+
+    /// True while a request is pending and not overdue.
+    pub(super) fn is_polled(&self) -> bool {
+        self.due.load(Ordering::Relaxed) != NOTHING && !self.is_overdue()
     }
 
     pub(super) fn is_overdue(&self) -> bool {

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use causeway_core::ids::Timestamp;
 
-use super::{PartitionGauge, known};
+use super::{PartitionGauge, UNKNOWN, known};
 
 impl PartitionGauge {
     /// Sets the end of a source queue that nobody reads, as of `asked_at`. `copied` is the next offset that was
@@ -16,12 +16,37 @@ impl PartitionGauge {
         let had_shrunk = self.has_shrunk.fetch_or(has_shrunk, Ordering::Relaxed);
         if !had_shrunk && copied.max(known(&self.durable_next)) == Some(maximum) {
             self.seen_empty_at.store(asked_at.0, Ordering::Relaxed);
+        } else {
+            self.quiet_at.store(UNKNOWN, Ordering::Relaxed);
+        }
+    }
+
+    /// End of the source queue, if everything is durable at the target and a pull waits there at the master.
+    #[must_use]
+    pub fn waits_at(&self) -> Option<i64> {
+        let waits = self.trusts_poll.load(Ordering::Relaxed) && self.answers.is_polled();
+        known(&self.source_maximum).filter(|end| waits && known(&self.durable_next) == Some(*end))
+    }
+
+    /// Records that the broker answered a request of `asked_at`, while it held the pull at `end`.
+    pub fn confirm_quiet(&self, end: i64, asked_at: Timestamp) {
+        if self.waits_at() == Some(end) {
+            self.quiet_at.store(asked_at.0, Ordering::Relaxed);
+        }
+    }
+
+    /// Records that the queue ends at `found`, although a pull waits at `end`. That pull proves nothing.
+    pub fn refute_quiet(&self, end: i64, found: i64) {
+        if self.waits_at() == Some(end) {
+            self.trusts_poll.store(false, Ordering::Relaxed);
+            self.quiet_at.store(UNKNOWN, Ordering::Relaxed);
+            self.has_shrunk.fetch_or(found < end, Ordering::Relaxed);
         }
     }
 
     /// Last time at which everything was known to be durable at the target.
     pub(super) fn complete_at(&self) -> Option<Timestamp> {
-        [&self.caught_up_at, &self.seen_empty_at].into_iter().filter_map(known).max().map(Timestamp)
+        [&self.caught_up_at, &self.seen_empty_at, &self.quiet_at].into_iter().filter_map(known).max().map(Timestamp)
     }
 }
 
@@ -50,5 +75,21 @@ mod tests {
         }
         gauge.set_source(100, 130);
         assert_eq!(shown(), (Some(30), Some(Timestamp(1))), "a run has recognised it");
+    }
+
+    #[test]
+    fn only_a_pull_at_the_end_of_a_master_can_be_confirmed() {
+        let is_confirmed = |change: fn(&PartitionGauge)| {
+            let gauge = caught_up();
+            gauge.source_asked(std::time::Duration::from_secs(60));
+            change(&gauge);
+            gauge.confirm_quiet(100, Timestamp(9));
+            gauge.figures().caught_up_at == Some(Timestamp(9))
+        };
+        assert!(is_confirmed(|_| ()));
+        assert!(!is_confirmed(PartitionGauge::source_left) && !is_confirmed(PartitionGauge::source_lost));
+        assert!(!is_confirmed(|gauge| gauge.set_source_of_slave(100, 100)));
+        assert!(!is_confirmed(|gauge| gauge.set_source(101, 101)));
+        assert!(!is_confirmed(|gauge| gauge.refute_quiet(100, 101)));
     }
 }

@@ -3,6 +3,8 @@
 //! Nobody reads the source of a paused or faulted partition, or of one whose target is away or slow. A gRPC port lists
 //! no queues, so the lag of its streams is unknown meanwhile.
 
+mod idle;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,11 +52,15 @@ struct Unread {
 
 /// Asks until the node stops.
 pub async fn keep(view: watch::Receiver<Arc<State>>, instances: Arc<ClientPool>, board: Arc<StatusBoard>) {
+    tokio::join!(keep_unread(&view, &instances, &board), idle::keep(&view, &instances, &board));
+}
+
+async fn keep_unread(view: &watch::Receiver<Arc<State>>, instances: &Arc<ClientPool>, board: &StatusBoard) {
     loop {
         sleep(INTERVAL).await;
         let latest = Arc::clone(&view.borrow());
-        let brokers = futures::stream::iter(unread(&latest, &board));
-        brokers.for_each_concurrent(BROKERS_AT_ONCE, |(broker, queues)| ask(&instances, broker, queues)).await;
+        let brokers = futures::stream::iter(unread(&latest, board));
+        brokers.for_each_concurrent(BROKERS_AT_ONCE, |(broker, queues)| ask(instances, broker, queues)).await;
     }
 }
 

@@ -60,6 +60,14 @@ fn a_link_copies_every_topic_and_new_ones() {
     assert_eq!(streams(&node), names.iter().map(|name| format!("dr.{name}")).collect());
     node.wait_through("dr.orders-3", 20);
 
+    // Idle queues are confirmed more often than their pulls end, which takes 15 s.
+    let confirmed = |answer: &Value| answer["items"][0]["figures"]["caught_up_at"].as_i64();
+    let last = std::cell::Cell::new(None);
+    wait(&node, "/v1/streams/dr.orders-0/partitions", "two confirmations within one pull", |answer| {
+        let times = last.replace(confirmed(answer)).zip(last.get());
+        times.is_some_and(|(before, now)| (1..10_000).contains(&(now - before)))
+    });
+
     // A new topic is copied from its first message on, and other streams are not affected.
     source.admin().create_topic("payments", QUEUES);
     java::send(&source.access(), "payments", &messages(0..60));

@@ -1,0 +1,146 @@
+//! Keeps the RPO of idle queues current, with a few requests per broker.
+//!
+//! A broker holds a pull until it has a message, but so does a dead one. Each second it is therefore asked for the ends
+//! of some idle queues, in turns. If they end where their pulls wait, all pulls that it holds count as empty answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::network::InstanceRoute;
+use causeway_core::state::State;
+use causeway_replication::clock;
+use causeway_replication::gauge::PartitionGauge;
+use causeway_rocketmq::{Client, Queue};
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+
+use super::{Broker, TIMEOUT};
+use crate::connections::{ClientPool, Purpose};
+use crate::status::StatusBoard;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after a broker did not answer.
+const BACK_OFF: Duration = Duration::from_secs(10);
+
+/// Number of queues of a broker that are asked for in one round.
+const SAMPLES: usize = 2;
+
+/// A source queue with a pull waiting at its end.
+struct Idle {
+    topic: Arc<str>,
+    queue: u32,
+    end: i64,
+    gauge: Arc<PartitionGauge>,
+}
+
+/// Asks until the node stops. No broker waits for another one.
+pub(super) async fn keep(view: &watch::Receiver<Arc<State>>, instances: &Arc<ClientPool>, board: &StatusBoard) {
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut rounds, mut busy, mut turn) = (FuturesUnordered::new(), BTreeSet::new(), 0_usize);
+    loop {
+        tokio::select! {
+            Some(broker) = rounds.next() => drop(busy.take(&broker)),
+            _ = ticks.tick() => {
+                turn = turn.wrapping_add(SAMPLES);
+                let latest = Arc::clone(&view.borrow());
+                for (broker, mut queues) in idle(&latest, board) {
+                    if busy.insert(broker.clone()) {
+                        let first = turn.checked_rem(queues.len()).unwrap_or(0);
+                        queues.rotate_left(first);
+                        rounds.push(ask(instances, broker, queues));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Idle source queues of this node's partitions. Those with a recent answer need no confirmation.
+fn idle(view: &State, board: &StatusBoard) -> Vec<(Broker, Vec<Idle>)> {
+    let recently = Instant::now().checked_sub(INTERVAL / 2).unwrap_or_else(Instant::now);
+    let mut idle: BTreeMap<_, Vec<Idle>> = BTreeMap::new();
+    for stream in view.streams.values().filter(|stream| !view.uses_grpc(&stream.spec.source.instance)) {
+        let InstanceRoute { instance, network } = stream.spec.source_route();
+        let topic: Arc<str> = stream.spec.source.topic.as_str().into();
+        for (id, partition) in view.partitions_of(stream.id) {
+            let Some(gauge) = board.gauge(id).filter(|gauge| !gauge.answered_since(recently)) else { continue };
+            let Some(end) = gauge.waits_at() else { continue };
+            let queue = Idle { topic: Arc::clone(&topic), queue: id.source.queue, end, gauge };
+            idle.entry((instance, network, partition.source_broker(id))).or_default().push(queue);
+        }
+    }
+    idle.into_iter()
+        .map(|((instance, network, name), queues)| ((instance.clone(), network.cloned(), name.to_owned()), queues))
+        .collect()
+}
+
+async fn ask(instances: &Arc<ClientPool>, broker: Broker, queues: Vec<Idle>) -> Broker {
+    let (instance, network, name) = &broker;
+    let route = InstanceRoute { instance, network: network.as_ref() };
+    // The partitions report a source that fails.
+    let asking = async { confirm(&instances.connect(route, Purpose::Lookup).await.ok()?, name, &queues).await };
+    if timeout(TIMEOUT, asking).await.ok().flatten().is_none() {
+        sleep(BACK_OFF).await;
+    }
+    broker
+}
+
+/// Confirms all queues if the first ones end as expected. None if the broker does not tell.
+async fn confirm(client: &Client, broker: &str, queues: &[Idle]) -> Option<()> {
+    let asked_at = clock::now();
+    let samples = queues.iter().take(SAMPLES).map(|idle| async move {
+        let queue = Queue { topic: Arc::clone(&idle.topic), broker: broker.into(), id: idle.queue };
+        let found = client.maximum_offset(&queue).await.ok()?;
+        if found != idle.end {
+            idle.gauge.refute_quiet(idle.end, found);
+        }
+        Some(found == idle.end)
+    });
+    let agree: Vec<bool> = join_all(samples).await.into_iter().collect::<Option<_>>()?;
+    if !agree.contains(&false) {
+        queues.iter().for_each(|idle| idle.gauge.confirm_quiet(idle.end, asked_at));
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_core::ids::{Epoch, Timestamp};
+    use causeway_rocketmq::ClientSettings;
+    use causeway_rocketmq::stub::{Stub, StubOptions};
+    use causeway_rocketmq::wire::code::request::GET_MAX_OFFSET;
+
+    use super::*;
+
+    fn waiting(queue: u32) -> Idle {
+        let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
+        gauge.set_source(0, 0);
+        gauge.set_durable(0, None);
+        gauge.source_asked(Duration::from_secs(600));
+        Idle { topic: "orders".into(), queue, end: 0, gauge }
+    }
+
+    #[tokio::test]
+    async fn two_answers_confirm_a_thousand_queues_and_a_wrong_or_missing_one_none() {
+        let stub = Stub::start(StubOptions::default()).await.unwrap();
+        stub.store().create_topic("orders", 1_000);
+        let client = Client::new(ClientSettings::new(vec![stub.address()])).unwrap();
+        let broker = client.brokers().await.unwrap().remove(0).name;
+        let confirmed = async || {
+            let queues: Vec<Idle> = (0..1_000).map(waiting).collect();
+            confirm(&client, &broker, &queues).await;
+            queues.iter().filter(|idle| idle.gauge.figures().caught_up_at.is_some()).count()
+        };
+        assert_eq!((confirmed().await, stub.requests(GET_MAX_OFFSET)), (1_000, 2));
+        stub.fault(GET_MAX_OFFSET, causeway_rocketmq::stub::Fault::Silence);
+        assert_eq!(confirmed().await, 0);
+        stub.store().append("orders", 1, b"not delivered to the pull", b"");
+        assert_eq!(confirmed().await, 0);
+    }
+}
