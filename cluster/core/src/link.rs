@@ -254,7 +254,13 @@ impl LinkSpec {
     #[must_use]
     pub fn can_change_to(&self, wanted: &Self) -> bool {
         let kept = |spec: &Self| (spec.source.clone(), spec.target.clone(), spec.direction, spec.start);
-        kept(self) == kept(wanted) && self.mapping == wanted.mapping
+        kept(self) == kept(wanted) && self.mapping == wanted.mapping && self.first_primary() == wanted.first_primary()
+    }
+
+    /// The primary at the creation of the link.
+    #[must_use]
+    pub fn first_primary(&self) -> &Name {
+        if self.extensions.starts_switched { &self.target } else { &self.source }
     }
 
     /// All instances that the link names, including those of its policies.
@@ -320,7 +326,10 @@ pub struct Link {
 
 extensions! {
     StreamOptionsExtensions {}
-    LinkSpecExtensions {}
+    LinkSpecExtensions {
+        /// True if the target was the primary when the link was created.
+        701 => starts_switched: bool,
+    }
     LinkExtensions {
         /// Time at which the primary last changed.
         701 => moved_at: Option<Timestamp>,
@@ -337,8 +346,8 @@ impl Link {
             created_at: at,
             changed_at: at,
             homes: BTreeMap::new(),
-            primary: spec.source.clone(),
-            both_ways_since: None,
+            primary: spec.first_primary().clone(),
+            both_ways_since: spec.extensions.starts_switched.then_some(at),
             undecided: false,
             operation: None,
             fences: BTreeMap::new(),
@@ -366,7 +375,7 @@ impl Link {
         let StreamOptions { rules, run, delivery, filter_at, extensions: StreamOptionsExtensions {} } =
             self.options_for(&found.topic, from);
         let with_margin = |at: Timestamp| StartPosition::Timestamp(at.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS));
-        let start = match (self.both_ways_since.filter(|_| *from == self.spec.target), self.spec.start) {
+        let start = match (self.both_ways_since.filter(|_| from != self.spec.first_primary()), self.spec.start) {
             _ if delayed::is_delay_topic(&found.topic) => StartPosition::Earliest,
             (Some(since), _) => with_margin(since),
             // Topics created after the link are copied from the beginning, however late they are discovered.

@@ -19,6 +19,7 @@ use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
 use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkPlan, PlannedTopic};
 use causeway_core::command::Command;
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link, LinkSpec, Selection};
 use causeway_core::name::Name;
@@ -40,6 +41,7 @@ use crate::http::identity::Identity;
 use crate::http::{paging, routing};
 use crate::links::topic_rights::with_origin;
 use crate::state::{AdminContext, AppState};
+use crate::streams::held_copies;
 use crate::streams::verification::write_down;
 use crate::validate;
 
@@ -114,6 +116,11 @@ async fn change(
     let mut body: CreateLink = read_json(&request, payload).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
+    let named = std::mem::replace(&mut body.primary, CreateLink::from(&link.spec).primary);
+    if named.is_some_and(|named| named != link.primary.as_str()) {
+        let message = "only a switchover or failover changes the primary of a link";
+        return Err(Error::field(ErrorCode::InvalidRequest, "primary", message));
+    }
     // A client that does not know of these settings must not remove them.
     body.dead_letters = body.dead_letters.or_else(|| CreateLink::from(&link.spec).dead_letters);
     body.objective = body.objective.or_else(|| CreateLink::from(&link.spec).objective);
@@ -177,6 +184,7 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         let warning =
             |(topic, why): (String, String)| format!("topic {topic} of {} cannot be copied: exclude it ({why})", way.0);
         plan.warnings.extend(refused.into_iter().map(warning));
+        plan.warnings.extend(held_copies::of_link(context, spec, &topics.selected).await);
         for found in topics.selected.into_iter().chain(topics.delayed) {
             ends.extend([found.source.clone(), found.target.clone()]);
             let name = link.stream_name(&found, |name| view.streams.contains_key(name));
@@ -194,7 +202,7 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         }
     }
     let lost: &[&Name] = match spec.direction {
-        Direction::OneWay => &[&spec.source],
+        Direction::OneWay => &[spec.first_primary()],
         Direction::TwoWay => &[&spec.source, &spec.target],
     };
     plan.warnings.extend(lost.iter().find_map(|instance| undecidable_without(view, instance)));

@@ -6,6 +6,7 @@ pub mod decision;
 pub(crate) mod failures;
 pub(crate) mod filters;
 pub(crate) mod grpc_plan;
+pub(crate) mod held_copies;
 pub(crate) mod history;
 pub(crate) mod messages;
 pub mod partitions;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use causeway_core::delivery::Throttle;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{
-    Direction, Link, LinkSpec, Pattern, Selection, StreamOptions, StreamOptionsExtensions, TopicMapping, TopicPolicy,
+    Direction, Link, LinkSpec, LinkSpecExtensions, Pattern, Selection, StreamOptions, StreamOptionsExtensions,
+    TopicMapping, TopicPolicy,
 };
 use causeway_core::name::Name;
 use causeway_core::rules::{BodyFormat, Rules, TransformRules};
@@ -38,6 +39,10 @@ pub struct CreateLink {
     pub source: String,
     /// The instance that they are replicated to.
     pub target: String,
+    /// The instance that takes producers when the link is created; its source when left out. Later, only a switchover
+    /// or failover changes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<String>,
     /// `one_way`, or `two_way` between topics of the same names.
     #[serde(default, skip_serializing_if = "is_default")]
     pub direction: Direction,
@@ -200,6 +205,7 @@ impl From<&LinkSpec> for CreateLink {
             name: spec.name.to_string(),
             source: spec.source.to_string(),
             target: spec.target.to_string(),
+            primary: spec.extensions.starts_switched.then(|| spec.target.to_string()),
             direction: spec.direction,
             topics: (&spec.topics).into(),
             delayed: spec.delayed,
@@ -223,6 +229,7 @@ impl CreateLink {
     pub fn into_spec(self, name: Name, [source, target]: [Name; 2], policies: Vec<TopicPolicy>) -> LinkSpec {
         let Self { direction, topics, delayed, groups, dead_letters, mapping, start, about, .. } = self;
         let MappingSettings { prefix, renamed } = mapping;
+        let starts_switched = self.primary.as_deref() == Some(target.as_str());
         LinkSpec {
             name,
             source,
@@ -240,7 +247,7 @@ impl CreateLink {
             failover_rule: self.failover_rule.and_then(FailoverRuleSettings::into_rule),
             rate_limit: self.rate_limit.unwrap_or_default().into(),
             sync_settings: self.sync_settings.unwrap_or_default(),
-            extensions: Default::default(),
+            extensions: LinkSpecExtensions { starts_switched },
         }
     }
 }
@@ -382,6 +389,7 @@ impl LinkView {
             name,
             source,
             target,
+            primary: None,
             direction: self.direction,
             topics: self.topics,
             delayed: self.delayed,

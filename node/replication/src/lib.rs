@@ -109,6 +109,8 @@ pub struct PartitionJob {
     pub already_delivered: GivenTo,
     /// The lane's part of the source queue; none to copy all messages.
     pub lane_filter: Option<Share>,
+    /// True if a first run continues after the copies that another cluster made of the same queue.
+    pub adopts_copies: bool,
     /// Committed state of the partition, with the epoch of this ownership.
     pub partition: Partition,
     pub source_region: Name,

@@ -1,5 +1,6 @@
 //! Recovers after a crash or an ambiguous reply: reads the end of the target queue and continues after the last copy.
 
+pub(crate) mod adoption;
 #[cfg(test)]
 pub(crate) mod duplicates;
 pub(crate) mod late;

@@ -49,6 +49,7 @@ pub fn a_run() -> PartitionJob {
         earlier_rules: Vec::new(),
         already_delivered: GivenTo::default(),
         lane_filter: None,
+        adopts_copies: true,
         partition: Partition {
             generation: Generation(0),
             target: queue("broker-b"),

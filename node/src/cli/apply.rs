@@ -3,12 +3,13 @@
 //! The whole file is checked before anything is changed, as far as possible. A stream between instances that the file
 //! registers itself can be checked only after they are registered.
 
+mod links;
+
 use std::collections::BTreeSet;
 use std::io::{IsTerminal as _, stdin};
 
 use causeway_admin::difference::differences;
 use causeway_api::CreateStream;
-use causeway_api::link::SelectionSettings;
 use causeway_core::audit::Change;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::InstanceIdentity;
@@ -133,7 +134,7 @@ impl Step {
 /// [`Failure`]; earlier changes stay, and are skipped when the file is applied again.
 pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, Failure> {
     let steps = steps(session, &arguments.declared)?;
-    check(session, &steps)?;
+    let unchecked = check(session, &steps)?;
     if steps.is_empty() || arguments.change.dry_run {
         show(session, &steps, false);
         return Ok(Exit::Done);
@@ -149,6 +150,12 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
         return Ok(Exit::Failed);
     }
     for step in &steps {
+        if step.kind == Kind::Link
+            && unchecked.iter().any(|other| std::ptr::eq(*other, step))
+            && let Ok(plan) = step.ask(session, true)
+        {
+            links::warn(session, &plan);
+        }
         step.ask(session, false)?;
         if session.format != Format::Json {
             session.screen.line(format!("{} {} {}d", step.kind.word(), step.name, step.verb()));
@@ -286,7 +293,7 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
     Ok(Exit::Done)
 }
 
-fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
+fn steps(session: &mut Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
     let declared_file = Declaration::read(&file.file)?;
     let of_buses = bus_steps(session, &declared_file)?;
     let Declaration { networks, instances, links, sites, streams, users, .. } = declared_file;
@@ -309,16 +316,7 @@ fn steps(session: &Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
     }
     for mut wanted in links {
         let now = present.links.iter().find(|(_, link)| link.name == wanted.name);
-        let letters = now.and_then(|(_, now)| now.dead_letters.as_ref());
-        wanted.dead_letters = declared(wanted.dead_letters, letters, SelectionSettings::NOTHING);
-        let objective = now.and_then(|(_, now)| now.objective.as_ref());
-        wanted.objective = declared(wanted.objective, objective, Default::default());
-        let rule = now.and_then(|(_, now)| now.failover_rule.as_ref());
-        wanted.failover_rule = declared(wanted.failover_rule, rule, Default::default());
-        let limit = now.and_then(|(_, now)| now.rate_limit.as_ref());
-        wanted.rate_limit = declared(wanted.rate_limit, limit, Default::default());
-        let sync = now.and_then(|(_, now)| now.sync_settings.as_ref());
-        wanted.sync_settings = declared(wanted.sync_settings, sync, Default::default());
+        links::complete(session, &mut wanted, now.map(|(_, now)| now));
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
     }
     for mut wanted in sites {
@@ -383,8 +381,8 @@ fn declared<T: PartialEq>(wanted: Option<T>, present: Option<&T>, nothing: T) ->
     wanted.or_else(|| present.map(|_| nothing))
 }
 
-/// Sends all steps to the node as a dry run, and collects the faults.
-fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
+/// Sends all steps to the node as a dry run, and collects the faults. Returns the steps that cannot be checked yet.
+fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, Failure> {
     let new = steps.iter().filter(|step| step.version.is_none()).map(|step| (step.kind, step.name.as_str()));
     let new: Vec<(Kind, &str)> = new.collect();
     let waits = |step: &Step| {
@@ -398,9 +396,11 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
         }
     };
     let mut found: Option<Failure> = None;
-    for step in steps.iter().filter(|step| !waits(step)) {
+    let (unchecked, ready): (Vec<_>, Vec<_>) = steps.iter().partition(|step| waits(step));
+    for step in ready {
+        let plan = step.ask(session, true).inspect(|plan| links::warn(session, plan));
         let refusal = |plan| stream::refusal(&plan).map(|failure| step.named(failure));
-        let Some(mut failure) = step.ask(session, true).map_or_else(Some, refusal) else { continue };
+        let Some(mut failure) = plan.map_or_else(Some, refusal) else { continue };
         if matches!(step.kind, Kind::Site | Kind::OfBus(_)) {
             // The node does not know yet what the file creates or allows before this object.
             let is_listed = steps.iter().any(|step| step.kind == Kind::AllowList);
@@ -438,7 +438,9 @@ fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
             None => found = Some(failure),
         }
     }
-    found.map_or(Ok(()), |failure| Err(failure.advise("nothing was changed; correct the file and apply it again")))
+    found.map_or(Ok(unchecked), |failure| {
+        Err(failure.advise("nothing was changed; correct the file and apply it again"))
+    })
 }
 
 fn show(session: &mut Session, steps: &[Step], applied: bool) {

@@ -234,7 +234,8 @@ impl Present {
         for item in api.list("/v1/links")? {
             let view: LinkView = api.read(&item)?;
             paused.extend((view.desired != DesiredState::Running).then(|| format!("link {}", view.name)));
-            links.push((view.version, view.into_request()));
+            let primary = (view.primary != view.source).then(|| view.primary.to_string());
+            links.push((view.version, CreateLink { primary, ..view.into_request() }));
         }
         let sites = match site::present(session) {
             // A node of an earlier release has none.

@@ -125,7 +125,7 @@ fn update(session: &mut Session, arguments: UpdateStreamArguments) -> Result<Exi
 }
 
 /// Findings of a stream's plan; none for any other answer.
-pub(super) fn findings(answer: &Value) -> Vec<Finding> {
+fn findings(answer: &Value) -> Vec<Finding> {
     serde_json::from_value::<StreamPlan>(answer.clone()).map(|plan| plan.findings).unwrap_or_default()
 }
 

@@ -33,7 +33,7 @@ use crate::instances::probe::{client_of, row};
 use crate::instances::rights::finding;
 use crate::instances::{clusters, find};
 use crate::state::AdminContext;
-use crate::streams::{grpc_plan, rule_check};
+use crate::streams::{grpc_plan, held_copies, rule_check};
 
 /// Maximum duration of a plan.
 pub const PLAN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -112,6 +112,7 @@ async fn both(source: &Client, target: &Client, spec: &StreamSpec, is_one_networ
     let (would_create, places) = match route_of(target, &spec.target).await? {
         Some(existing) => {
             findings.push(existing_target(&spec.target, &existing));
+            findings.extend(held_copies::of_stream(target, spec).await);
             let topic = supported("target.topic", target, &spec.target, &mut findings).await;
             present = Some((named(existing.writable_queues()), topic));
             (None, existing.writable_queues().len())

@@ -38,6 +38,11 @@ pub fn link(request: &CreateLink, view: &State, now: Timestamp) -> Result<LinkSp
             faults.add(ErrorCode::SameTopic, "target", message);
         }
     }
+    if let Some(primary) = request.primary.as_ref().filter(|primary| **primary != request.source)
+        && (*primary != request.target || request.direction == Direction::TwoWay)
+    {
+        faults.add(ErrorCode::InvalidRequest, "primary", "name the source, or the target of a one-way link");
+    }
     topics(&mut faults, request);
     if request.delayed && request.direction == Direction::TwoWay {
         let message = "a two-way link has no failover that could deliver delayed messages";

@@ -195,6 +195,8 @@ async fn give_streams<P: Proposer>(
                 refused.insert(found.source, (refusal.to_string(), Instant::now()));
             }
             Ok(Outcome::StreamCreated(_)) => {
+                // Its topic at the other instance belongs to the link now, however old it is.
+                refused.remove(&found.target);
                 let from = &found.source.instance;
                 tracing::info!(link = %link.spec.name, topic = found.topic, %from, "a topic of a link is followed");
             }

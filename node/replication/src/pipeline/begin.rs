@@ -136,7 +136,7 @@ async fn first_checkpoint<S: Source, K: Sink>(
     writer: &mut TargetWriter<K>,
 ) -> Result<Checkpoint, PartitionExit> {
     let place = loop {
-        let looked = first_place(source, sink, own, job.partition.start, &job.settings);
+        let looked = first_place(source, sink, own, job);
         match job.stop.unless_stopped(looked).await? {
             Ok(place) => break place,
             Err(PartitionExit::SourceUnavailable { code, why }) => {

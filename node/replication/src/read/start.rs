@@ -7,10 +7,11 @@
 use causeway_core::checkpoint::LastCopy;
 use causeway_core::topic::StartPosition;
 
+use crate::PartitionJob;
 use crate::exit::PartitionExit;
 use crate::ports::{Sink, Source};
+use crate::recover::adoption::adopted_end;
 use crate::recover::tail::CopyFinder;
-use crate::settings::ReplicateSettings;
 
 /// Start position of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,9 +31,9 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
     source: &S,
     sink: &K,
     own: &CopyFinder,
-    start: StartPosition,
-    settings: &ReplicateSettings,
+    job: &PartitionJob,
 ) -> Result<FirstPlace, PartitionExit> {
+    let (start, settings) = (job.partition.start, &job.settings);
     let bounds = source.bounds().await.map_err(PartitionExit::source_unavailable)?;
     let inside = |offset: i64| offset.min(bounds.maximum).max(bounds.minimum);
     let wanted = match start {
@@ -53,7 +54,7 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
             wanted.max(copy.place.source_offset.saturating_add(1))
         }
         Some(copy) => copy.place.source_offset.saturating_add(1),
-        None => wanted,
+        None => adopted_end(source, sink, job, low..target.maximum).await?.map_or(wanted, |end| end.max(wanted)),
     };
     let last_copy = newest.map(|copy| copy.place);
     let behind = last_copy.map_or(target.maximum, |copy| copy.target_offset.saturating_add(1));

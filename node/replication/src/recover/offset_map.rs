@@ -12,11 +12,12 @@ use causeway_core::checkpoint::{Checkpoint, LastCopy};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{ClusterId, Incarnation};
 use causeway_core::partition::{Partition, PartitionId};
-use causeway_core::provenance::StreamKey;
+use causeway_core::provenance::{Provenance, StreamKey};
 use causeway_rocketmq::wire::record::Record;
 use tokio::time::Instant;
 
 use crate::ports::Queue;
+use crate::recover::adoption::last_maker;
 use crate::recover::tail::{CopyFinder, OwnCopy};
 use crate::request_error::RequestError;
 
@@ -25,6 +26,9 @@ pub(super) const PULL: u32 = 32;
 
 /// Maximum number of reads per search. If nobody else writes to the queue, bisection needs fewer.
 const MOST_READS: u32 = 128;
+
+/// Number of records before the first copy that are searched for those of another cluster.
+const ADOPTION_SEARCH: i64 = 10_000;
 
 /// Time for which a failed search is not repeated, because it needs up to [`MOST_READS`] reads.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -40,6 +44,8 @@ pub struct OffsetMap {
     target: (Incarnation, u64),
     /// Source offset at which copying began or was restarted, or a later one.
     began: Option<i64>,
+    /// Whether copying began after the copies of another cluster; none until that matters.
+    has_adopted: Option<bool>,
     found: BTreeMap<i64, i64>,
     missed: BTreeMap<i64, (RequestError, Instant)>,
     /// Source offsets by target offset, for the opposite direction.
@@ -75,7 +81,15 @@ impl OffsetMap {
         let stream = StreamKey { cluster, stream: id.stream, generation: partition.generation };
         let own = CopyFinder { stream, source: id.source.queue_id(), incarnation: partition.source_incarnation };
         let (found, missed, passed) = Default::default();
-        Self { own, target: Self::life(partition), began: Self::began(partition), found, missed, passed }
+        Self {
+            own,
+            target: Self::life(partition),
+            began: Self::began(partition),
+            has_adopted: None,
+            found,
+            missed,
+            passed,
+        }
     }
 
     fn began(partition: &Partition) -> Option<i64> {
@@ -147,6 +161,11 @@ impl OffsetMap {
         }
         let minimum = queue.bounds().await?.minimum;
         let found = Search { queue, own: &self.own, offset, last, reads: 0 }.run(minimum).await;
+        if let Ok(first) = found
+            && self.began.is_some_and(|began| offset < began)
+        {
+            self.expect_none_adopted(queue, first.saturating_sub(ADOPTION_SEARCH).max(minimum)..first).await?;
+        }
         match &found {
             Ok(found) => _ = self.found.insert(offset, *found),
             Err(failure) if failure.code == ErrorCode::Busy => {
@@ -155,6 +174,19 @@ impl OffsetMap {
             Err(_) => {}
         }
         found.map(Some)
+    }
+
+    /// Fails if this partition continued after copies of another cluster in this range. A group that is placed at its
+    /// first copy would skip them.
+    async fn expect_none_adopted<Q: Queue>(&mut self, queue: &Q, range: Range<i64>) -> Result<(), RequestError> {
+        if self.has_adopted.is_none() {
+            let is_adopted = |copy: &Provenance<'_>| {
+                copy.stream.cluster != self.own.stream.cluster && copy.offset.checked_add(1) == self.began
+            };
+            self.has_adopted = Some(last_maker(queue, range, is_adopted).await?.is_some());
+        }
+        let why = "the group has not yet consumed all messages that an earlier cluster copied";
+        if self.has_adopted == Some(true) { Err(RequestError::new(ErrorCode::GroupNotSynced, why)) } else { Ok(()) }
     }
 
     /// First source offset that a consumer may not have consumed, if it has consumed the target up to `consumed`.

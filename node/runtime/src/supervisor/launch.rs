@@ -230,7 +230,11 @@ pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
             Arc::new(DeadLetterTopic { instances: Arc::clone(&shared.instances), end });
         dead_letters
     });
+    // Streams with filters may share their topics, so that the copies of one prove nothing for another.
+    let is_alone = stream.link.is_some() || (stream.spec.rules.select_everything() && stream.lanes.is_empty());
     PartitionJob {
+        // A failover delivers only the delayed messages that this cluster has stored.
+        adopts_copies: is_alone && !stream.keeps_delayed() && source.spec.protocol == Protocol::Remoting,
         earlier_rules: stream.earlier_rules(&partition),
         already_delivered,
         lane_filter: Share::of(&stream, &id),

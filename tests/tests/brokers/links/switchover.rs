@@ -11,6 +11,7 @@ use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java;
 use causeway_tests::orders::{QUEUES, expected, held, messages, numbers};
 use causeway_tests::scenario::Topic;
+use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::Value;
 
 use super::buses::expect_buses_to_stay_open;
@@ -189,4 +190,27 @@ fn messages_that_only_a_lost_cluster_had_are_copied_on_request() {
     let closed = TopicSettings { permission: 4, ..TopicSettings::new(SOURCE, QUEUES / MASTERS) };
     fixture.source.admin().create_topic_with(&closed);
     assert!(topics_check().contains("producers cannot write to 1 topic at source: orders"), "{}", topics_check());
+
+    expect_a_new_cluster_to_continue(&mut fixture, ORDERS + 60);
+}
+
+/// The export of a switched link is applied to a new cluster, while producers go on.
+fn expect_a_new_cluster_to_continue(fixture: &mut Fixture, orders: usize) {
+    fixture.source.admin().create_topic(SOURCE, QUEUES / MASTERS);
+    fixture.run(&["link", "switchover", "dr", "--to", "target", "--route-seconds", "0"]);
+    let file = fixture.folder.path().join("export.yaml");
+    std::fs::write(&file, fixture.run(&["export"])).unwrap();
+    fixture.node.kill9();
+    send(&fixture.target, orders..orders + 10);
+    fixture.node = Node::start(&fixture.folder.path().join("new"), &NodeSettings::default());
+    let applied = fixture.node.command(&["apply", "--yes", "-f", file.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&applied.stderr).contains("holds copies already"), "{applied:?}");
+    let link = wait(&fixture.node, LINK, "both ways", |link| link["figures"]["streams"] == 2);
+    assert_eq!(link["primary"], "target");
+    for stream in ["dr.back.orders", "dr.orders"] {
+        fixture.node.wait_through(stream, i64::try_from(orders + 10).unwrap() / 2);
+    }
+    assert_same(fixture, orders + 10);
+    fixture.run(&["diff", "-f", file.to_str().unwrap()]);
+    fixture.run(&["link", "update", "dr", "--exclude", "*-test"]);
 }

@@ -1,0 +1,36 @@
+//! Links in a file.
+
+use causeway_api::link::{CreateLink, LinkPlan, SelectionSettings};
+use serde_json::Value;
+
+use super::declared;
+use crate::cli::Session;
+
+/// Turns a link of a file into the request for it. A file never moves the producers of an existing link.
+pub(super) fn complete(session: &mut Session, wanted: &mut CreateLink, now: Option<&CreateLink>) {
+    let letters = now.and_then(|now| now.dead_letters.as_ref());
+    wanted.dead_letters = declared(wanted.dead_letters.take(), letters, SelectionSettings::NOTHING);
+    let objective = now.and_then(|now| now.objective.as_ref());
+    wanted.objective = declared(wanted.objective, objective, Default::default());
+    let rule = now.and_then(|now| now.failover_rule.as_ref());
+    wanted.failover_rule = declared(wanted.failover_rule, rule, Default::default());
+    let limit = now.and_then(|now| now.rate_limit.as_ref());
+    wanted.rate_limit = declared(wanted.rate_limit.take(), limit, Default::default());
+    let sync = now.and_then(|now| now.sync_settings.as_ref());
+    wanted.sync_settings = declared(wanted.sync_settings, sync, Default::default());
+    let Some(now) = now else { return };
+    let [named, primary] = [&*wanted, now].map(|link| link.primary.as_ref().unwrap_or(&link.source));
+    if named != primary {
+        let name = &now.name;
+        session.screen.remark(format!("the primary of link {name} stays {primary}, although the file has {named}"));
+    }
+    wanted.primary.clone_from(&now.primary);
+}
+
+/// Shows the warnings in the plan of a new link. Other answers have none.
+pub(super) fn warn(session: &mut Session, answer: &Value) {
+    let plan = serde_json::from_value::<LinkPlan>(answer.clone());
+    for warning in plan.into_iter().flat_map(|plan| plan.warnings) {
+        session.screen.remark(format!("  warning    {warning}"));
+    }
+}
