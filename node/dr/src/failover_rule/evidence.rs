@@ -47,7 +47,13 @@ impl Evidence<'_> {
         if !has_observer(view, link, voters().filter(agrees)) {
             return Some("no voter in a third region confirms it".to_owned());
         }
-        let Some(loss) = self.loss else { return Some("how much would be lost is not known".to_owned()) };
+        // The last known figure may be from before a queue was found to have lost messages.
+        let mut partitions = view.selected_streams_from(link, primary).flat_map(|stream| view.partitions_of(stream.id));
+        let is_known =
+            !partitions.any(|(_, partition)| partition.has_unknown_lag() && !partition.queue.phase.is_over());
+        let Some(loss) = self.loss.filter(|_| is_known) else {
+            return Some("how much would be lost is not known".to_owned());
+        };
         if loss > Duration::from_secs(rule.maximum_loss_seconds.into()) {
             return Some(format!("copying was more than {} behind", seconds(rule.maximum_loss_seconds.into())));
         }
@@ -59,6 +65,9 @@ impl Evidence<'_> {
 mod tests {
     use causeway_core::command::Command;
     use causeway_core::failover_rule::FailoverRule;
+    use causeway_core::fault::Fault;
+    use causeway_core::partition::RaisedFault;
+    use causeway_core::stream::LinkMember;
 
     use super::*;
     use causeway_test_support::two_streams::{Replica, name, with_a_link};
@@ -85,7 +94,16 @@ mod tests {
             }
         }
         let (loss, standstill) = (loss.map(Duration::from_secs), Duration::from_secs(standstill));
-        Evidence { reports: &reports, loss, standstill }.obstacle(&view, &link)
+        let evidence = Evidence { reports: &reports, loss, standstill };
+        let found = evidence.obstacle(&view, &link);
+        if found.is_none() {
+            let member = LinkMember { link: name("dr"), topic: "refunds".to_owned() };
+            view.streams.values_mut().for_each(|stream| stream.link = Some(member.clone()));
+            let raised = RaisedFault { fault: Fault::SourceDiverged { offset: 9 }, since: Default::default() };
+            view.partitions.values_mut().for_each(|partition| partition.fault = Some(raised.clone()));
+            assert!(evidence.obstacle(&view, &link).unwrap().contains("not known"), "a topic was created again");
+        }
+        found
     }
 
     #[test]
