@@ -37,6 +37,12 @@ pub fn delivered_topic(lost: InstanceIdentity) -> String {
     format!("{DELAYED_TOPIC_PREFIX}GIVEN_{:016x}", lost.0)
 }
 
+/// Topic that logs which retries consumers have finished at another instance.
+#[must_use]
+pub fn finished_topic(source: InstanceIdentity) -> String {
+    format!("{DELAYED_TOPIC_PREFIX}RETRIED_{:016x}", source.0)
+}
+
 /// Filter for the records of a delay topic that are copied.
 #[must_use]
 pub fn rules() -> Rules {

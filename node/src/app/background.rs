@@ -7,7 +7,7 @@ use causeway_admin::state::committers::Automation;
 use causeway_cluster::Group;
 use causeway_cluster::transport::Tls;
 use causeway_dr::context::Context;
-use causeway_dr::links::{bus_topics, drift, offset_sync, switchover_driver, topic_sync};
+use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, switchover_driver, topic_sync};
 use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::sites::stage_timer;
 use causeway_dr::{failover_rule, monitor, settings_sync};
@@ -137,6 +137,9 @@ impl Background {
         });
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.dr.links));
+        self.keep(table::FINISHED_RETRIES, |on| {
+            delayed::finished::keep(on.cluster.watch(), on.config.node.id, on.instances)
+        });
         self.keep(table::BUS_TOPICS, |on| bus_topics::keep_open(on.cluster.watch(), on.lease, on.instances));
         self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.dr.links));
     }

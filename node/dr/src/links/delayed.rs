@@ -7,6 +7,7 @@
 //! ```
 //!
 //! Messages that consumers sent back for a retry wait in the same way, and are delivered to their groups: `retried`.
+//! Those that the groups have [`finished`] are not.
 //!
 //! `stored` reads the stored messages, `deliver` is the step of a failover, with its `destination`, and
 //! `connections::delivered_log` reads the log. [`backlog`] counts the messages that would be lost without all this.
@@ -14,5 +15,6 @@
 pub mod backlog;
 pub(super) mod deliver;
 pub(crate) mod destination;
+pub mod finished;
 mod retried;
 pub(crate) mod stored;

@@ -100,23 +100,17 @@ async fn read(queue: &TargetQueue, mut next: i64) -> Result<(i64, Vec<String>), 
     Ok((next, keys))
 }
 
-/// Creates the topic if it is missing.
-pub async fn prepare(client: &Client, lost: InstanceIdentity) -> Result<(), Error> {
-    let topic = delivered_topic(lost);
-    match client.refresh_route(&topic).await {
-        Err(Error::TopicMissing { .. }) => client.create_topic(&topic, &TopicSettings::with_queues(1)).await,
+/// Creates the topic of a log if it is missing.
+pub async fn prepare(client: &Client, topic: &str) -> Result<(), Error> {
+    match client.refresh_route(topic).await {
+        Err(Error::TopicMissing { .. }) => client.create_topic(topic, &TopicSettings::with_queues(1)).await,
         found => found.map(drop),
     }
 }
 
 /// Appends lines to the log of a broker.
-pub async fn write_down(
-    client: &Client,
-    broker: &str,
-    lost: InstanceIdentity,
-    lines: &[String],
-) -> Result<(), RequestError> {
-    let queue = Queue { topic: delivered_topic(lost).into(), broker: broker.into(), id: 0 };
+pub async fn write_down(client: &Client, broker: &str, topic: &str, lines: &[String]) -> Result<(), RequestError> {
+    let queue = Queue { topic: topic.into(), broker: broker.into(), id: 0 };
     let content = Content::Single { body: Bytes::from(lines.join("\n")), properties: Bytes::new(), flag: 0 };
     let sent = client.send(&queue, OutgoingBatch::new(content, clock::now().0)).await;
     match posted(sent, causeway_core::stream::Durability::Stored) {

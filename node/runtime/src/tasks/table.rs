@@ -48,6 +48,10 @@ pub const DISCOVERY: Restarted = Restarted { name: "discovery", effect: "new str
 pub const DRIFT_WATCH: Restarted =
     Restarted { name: "drift_watch", effect: "differences between the instances of a link are not found" };
 
+/// Logs at standbys which retries consumers have finished.
+pub const FINISHED_RETRIES: Restarted =
+    Restarted { name: "finished_retries", effect: "a failover delivers finished retries again" };
+
 /// Carries the offsets of consumer groups over links.
 pub const GROUP_OFFSETS: Restarted = Restarted {
     name: "group_offsets",

@@ -110,6 +110,12 @@ fn failed_messages_are_retried_at_the_other_cluster() {
     link(&fixture, &["--delayed"]);
     let failing = [("topic", SOURCE), ("group", "billing"), ("property", "number"), ("fails", "7")];
     assert_eq!(java::run("Consume", &fixture.source.access(), &failing).len(), ORDERS - 1);
+    // That retry succeeds, and another one is left waiting.
+    let retrying = [("topic", SOURCE), ("group", "billing"), ("property", "number"), ("idle", "3000")];
+    assert_eq!(java::run("Consume", &fixture.source.access(), &retrying).len(), 1);
+    java::send(&fixture.source.access(), SOURCE, &messages(1_000..1_002));
+    let failing = [&retrying[..], &[("fails", "1001")]].concat();
+    assert_eq!(java::run("Consume", &fixture.source.access(), &failing).len(), 1);
     wait(&fixture.node, GROUPS, "the group's offsets", |groups| {
         groups["items"][0]["name"] == "billing" && groups["items"][0]["repeated_messages"] == 0
     });
@@ -117,12 +123,12 @@ fn failed_messages_are_retried_at_the_other_cluster() {
         let partitions = fixture.node.partitions("dr.SCHEDULE_TOPIC_XXXX");
         partitions
             .iter()
-            .any(|partition| partition.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.source_next > 0))
+            .any(|partition| partition.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.source_next > 1))
     });
 
     fixture.source.brokers[0].kill9();
     fixture.run(&["link", "failover", "dr", "--to", "target", "--force"]);
     let again = java::consume(&fixture.target.access(), SOURCE, "billing", "number", None);
     let again: Vec<&str> = again.iter().map(|message| message.value.as_str()).collect();
-    assert_eq!(again, ["7"], "it committed all others");
+    assert_eq!(again, ["1001"], "it committed all others, and finished the first retry");
 }

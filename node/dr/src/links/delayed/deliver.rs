@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use causeway_core::delayed::{DELAY_TOPICS, storage_topic};
+use causeway_core::delayed::{DELAY_TOPICS, delivered_topic, finished_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
@@ -16,7 +16,7 @@ use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{TargetQueue, queue_of};
 use causeway_rocketmq::wire::record::Record;
-use causeway_rocketmq::{Client, Queue};
+use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::Purpose;
 use causeway_runtime::connections::delivered_log::{prepare, write_down};
 use causeway_runtime::proposer::Proposer;
@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use crate::links::CONCURRENCY;
 use crate::links::delayed::destination::{Fate, Recipient};
+use crate::links::delayed::finished::Finished;
 use crate::links::delayed::stored::Kept;
 use crate::links::switchover_driver::SwitchoverDriver;
 
@@ -36,7 +37,7 @@ const SHIFT: Duration = Duration::from_secs(20);
 
 /// Messages due this long before the loss are certainly delivered and copied, in ms. Allows for busy brokers that
 /// deliver late, and for the clocks of producers and of the lost instance.
-const CERTAINLY_DELIVERED: i64 = 3_600_000;
+pub(super) const CERTAINLY_DELIVERED: i64 = 3_600_000;
 
 /// Number of empty replies for existing offsets after which these are skipped.
 const SILENCES: u32 = 10;
@@ -51,6 +52,7 @@ pub(crate) struct Giving {
     delivered_before: i64,
     /// Unique keys of cancelled messages, and of finished ones.
     done: HashSet<String>,
+    finished: Finished,
     given: u64,
     present: u64,
     impossible: u64,
@@ -62,7 +64,7 @@ struct Pass {
     queue: Queue,
     next: i64,
     end: i64,
-    /// True if it only collects cancellations. These may be stored after all other messages.
+    /// True if it only collects cancellations or finished retries. These may be stored after all other messages.
     is_first: bool,
     silences: u32,
 }
@@ -81,7 +83,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let reported = |failure: RequestError| format!("{to}: {}", failure.why);
         let recipient = Recipient::new(view, (link, operation), client, self.lease.clone()).await.map_err(reported)?;
         if memory.as_ref().is_none_or(|known| known.step != operation.since) {
-            prepare(recipient.client(), recipient.lost)
+            prepare(recipient.client(), &delivered_topic(recipient.lost))
                 .await
                 .map_err(|error| reported(RequestError::at(to, &error)))?;
             *memory = Some(Giving::begin(view, (link, operation), &recipient).await.map_err(reported)?);
@@ -151,9 +153,19 @@ impl Giving {
                 .map_err(|error| RequestError::at(&operation.to, &error))?;
             pass.next = pass.next.max(start.min(pass.end));
         }
+        first.extend(finished_passes(recipient, delivered_before).await?);
         first.append(&mut second);
         let (step, passes, done) = (operation.since, first, HashSet::new());
-        Ok(Self { step, passes, delivered_before, done, given: 0, present: 0, impossible: 0 })
+        Ok(Self {
+            step,
+            passes,
+            delivered_before,
+            done,
+            finished: Finished::default(),
+            given: 0,
+            present: 0,
+            impossible: 0,
+        })
     }
 
     /// Progress text for display.
@@ -174,11 +186,15 @@ impl Giving {
     /// Reads once, and delivers those messages.
     async fn go_on(&mut self, recipient: &Recipient<'_>) -> Result<(), RequestError> {
         let Some(pass) = self.passes.front_mut() else { return Ok(()) };
-        let (records, next) = pass.read(recipient.client()).await?;
+        let (mut records, next) = pass.read(recipient.client()).await?;
         let (is_first, end) = (pass.is_first, pass.end);
-        if is_first {
+        if *pass.queue.topic == *finished_topic(recipient.lost) {
+            records.iter().for_each(|record| self.finished.add(&record.body));
+        } else if is_first {
             self.done.extend(records.iter().filter_map(|record| Kept::of(record)?.takes_back));
         } else {
+            let ahead = recipient.clock_ahead(&pass.queue.broker);
+            records.retain(|record| !self.finished.holds(record, ahead));
             self.give(&records, recipient).await?;
         }
         if let Some(pass) = self.passes.front_mut() {
@@ -230,7 +246,9 @@ impl Giving {
         }
         for (broker, given) in written {
             let (keys, lines): (Vec<String>, Vec<String>) = given.into_iter().unzip();
-            if let Err(failure) = write_down(recipient.client(), &broker, recipient.lost, &lines).await {
+            if let Err(failure) =
+                write_down(recipient.client(), &broker, &delivered_topic(recipient.lost), &lines).await
+            {
                 // The next attempt finds them delivered, and logs them then.
                 keys.iter().for_each(|key| _ = self.done.remove(key));
                 failed = Some(failure);
@@ -238,6 +256,21 @@ impl Giving {
         }
         failed.map_or(Ok(()), Err)
     }
+}
+
+/// Passes over the log of finished retries, from a time on.
+async fn finished_passes(recipient: &Recipient<'_>, from: i64) -> Result<Vec<Pass>, RequestError> {
+    let (client, mut passes) = (recipient.client(), Vec::new());
+    let route = match client.refresh_route(&finished_topic(recipient.lost)).await {
+        Err(Error::TopicMissing { .. }) => return Ok(passes),
+        route => route?,
+    };
+    for queue in route.readable_queues() {
+        let next = client.offset_at(&queue, from.saturating_add(recipient.clock_ahead(&queue.broker)).max(0)).await?;
+        let end = client.maximum_offset(&queue).await?;
+        passes.push(Pass { queue, next, end, is_first: true, silences: 0 });
+    }
+    Ok(passes)
 }
 
 /// Time at which the last message was stored, in ms since 1970. The lost instance was still running then.
