@@ -30,6 +30,7 @@ mod readers;
 mod report;
 mod sampler;
 mod scraping;
+pub(crate) mod serve_routes;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -53,6 +53,7 @@ pub mod rule;
 pub mod rules_text;
 pub mod run;
 pub mod screen;
+mod serve_routes;
 pub mod site;
 pub mod status;
 pub mod stream;
@@ -148,6 +149,9 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
         }
         Command::Cluster(ClusterCommand::Recover { others_are_gone, config }) => {
             enroll::recover(others_are_gone, config.as_deref(), &mut screen)
+        }
+        Command::Cluster(ClusterCommand::ServeRoutes { stop, config }) => {
+            serve_routes::execute(stop, config.as_deref(), &mut screen)
         }
         Command::Rule(RuleCommand::Test(arguments)) => rule::test(*arguments, shared.output, &mut screen),
         Command::Context(command) => context::execute(command, &shared, &mut screen),

@@ -36,6 +36,7 @@ mod opening;
 pub mod pops;
 pub mod primary;
 pub mod proof;
+pub mod recalls;
 mod rounds;
 mod routes;
 pub mod scope;

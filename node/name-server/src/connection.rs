@@ -1,20 +1,34 @@
 //! Serves one client. Requests are answered in turn, because clients send them so.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use causeway_core::topic::QueueId;
 use causeway_rocketmq::wire::code::{request, response};
-use causeway_rocketmq::wire::frame::{self, FLAG_ONE_WAY, FLAG_RESPONSE, Fields, Frame, Language, Serialization};
+use causeway_rocketmq::wire::frame::{self, FLAG_ONE_WAY, FLAG_RESPONSE, Fields, Frame, Serialization};
+use causeway_rocketmq::wire::json;
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::client::{Client, Peer};
 use crate::instances::Instances;
-use crate::router::{Answer, Client, Refusal, Router};
+use crate::router::{Answer, Refusal, Router};
 use crate::{agent, list};
 
 /// Maximum size of a request. A signed route request has less than a kilobyte.
 const MAXIMUM_REQUEST_BYTES: usize = 8 * 1024;
+
+/// Maximum size of a frame once the client was asked for its queues. Each takes about a hundred bytes.
+const MAXIMUM_REPLY_BYTES: usize = 128 * 1024;
+
+/// Maximum number of requests that wait while the client is asked.
+const MAXIMUM_WAITING: usize = 16;
+
+/// `RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT`.
+pub(crate) const CONSUMER_STATUS: i32 = 221;
 
 /// Longest topic name that is looked up. Retry topics have the longest.
 const MAXIMUM_TOPIC_BYTES: usize = 512;
@@ -24,49 +38,129 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time in which a client applies a route.
+/// Time in which a client applies a route, and asks for its next topic.
 const APPLIED: Duration = Duration::from_millis(100);
+
+struct Connection<S> {
+    socket: S,
+    received: BytesMut,
+    /// Requests that arrived while the client was asked.
+    waiting: VecDeque<Bytes>,
+    serialization: Serialization,
+    /// Number of the last question to the client.
+    question: i32,
+    /// True after a question that was not written completely.
+    is_broken: bool,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    fn split(&mut self) -> io::Result<Option<Bytes>> {
+        let limit = if self.question == 0 { MAXIMUM_REQUEST_BYTES } else { MAXIMUM_REPLY_BYTES };
+        frame::split(&mut self.received, limit).map_err(io::Error::other)
+    }
+
+    fn next_frame(&mut self) -> io::Result<Option<Bytes>> {
+        self.waiting.pop_front().map_or_else(|| self.split(), |bytes| Ok(Some(bytes)))
+    }
+
+    /// False if the client has left.
+    async fn read(&mut self) -> io::Result<bool> {
+        self.received.reserve(1024);
+        Ok(self.socket.read_buf(&mut self.received).await? > 0)
+    }
+
+    async fn send(&mut self, frame: &Frame) -> io::Result<()> {
+        let mut bytes = BytesMut::new();
+        frame::encode(frame, self.serialization, &mut bytes).map_err(io::Error::other)?;
+        if std::mem::replace(&mut self.is_broken, true) {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        write(&mut self.socket, &bytes).await?;
+        self.is_broken = false;
+        Ok(())
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Peer for Connection<S> {
+    async fn queues(&mut self, group: &str, topic: &str) -> Option<BTreeSet<QueueId>> {
+        self.question = self.question.checked_add(1)?;
+        let fields = [("group", group), ("topic", topic)].into_iter().collect();
+        let question = Frame { opaque: self.question, ..Frame::request(CONSUMER_STATUS, fields, Bytes::new()) };
+        self.send(&question).await.ok()?;
+        while self.waiting.len() < MAXIMUM_WAITING {
+            let Some(bytes) = self.split().ok()? else {
+                self.read().await.ok().filter(|is_open| *is_open)?;
+                continue;
+            };
+            match frame::decode(bytes.clone()) {
+                Ok(reply) if reply.is_response() && reply.opaque == self.question => return queues(&reply.body),
+                Ok(late) if late.is_response() => {}
+                _ if bytes.len() > MAXIMUM_REQUEST_BYTES => break,
+                _ => self.waiting.push_back(bytes),
+            }
+        }
+        None
+    }
+}
+
+/// Parses a `GetConsumerStatusBody`. Its keys are objects, one for each queue.
+fn queues(body: &[u8]) -> Option<BTreeSet<QueueId>> {
+    let queue = |key: &String| {
+        let key: Value = serde_json::from_str(key).ok()?;
+        let broker = key.get("brokerName")?.as_str()?.to_owned();
+        Some(QueueId { broker, queue: key.get("queueId")?.as_u64()?.try_into().ok()? })
+    };
+    json::parse(body).ok()?.get("messageQueueTable")?.as_object()?.keys().map(queue).collect()
+}
 
 /// Returns when the client has left, was idle for long, or should ask another node.
 pub(crate) async fn serve(
-    mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    socket: impl AsyncRead + AsyncWrite + Unpin,
     mut client: Client,
     router: &Router<impl Instances>,
     addresses: &[String],
 ) -> io::Result<()> {
-    let mut received = BytesMut::new();
+    let (received, waiting) = Default::default();
+    let serialization = Serialization::Json;
+    let mut connection = Connection { socket, received, waiting, serialization, question: 0, is_broken: false };
     let mut deadline = Instant::now() + IDLE_TIMEOUT;
     loop {
+        let received = &connection.received;
         let is_agent = received.starts_with(agent::COMMAND);
         if is_agent || received.starts_with(list::METHOD) {
-            let response = if is_agent {
-                agent::respond(&received, &router.instances)
-            } else {
-                list::respond(&received, addresses)
-            };
+            let response =
+                if is_agent { agent::respond(received, &router.instances) } else { list::respond(received, addresses) };
             if let Some(response) = response {
-                return write(&mut socket, &response).await;
+                return write(&mut connection.socket, &response).await;
             }
             if received.len() > MAXIMUM_REQUEST_BYTES {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-        } else if let Some(bytes) = frame::split(&mut received, MAXIMUM_REQUEST_BYTES).map_err(io::Error::other)? {
-            if !answer(&mut socket, &mut client, router, bytes).await? {
+        } else if let Some(bytes) = connection.next_frame()? {
+            if !answer(&mut connection, &mut client, router, bytes).await? {
                 return Ok(());
             }
             deadline = Instant::now() + IDLE_TIMEOUT;
             continue;
         }
-        received.reserve(1024);
-        if timeout_at(deadline, socket.read_buf(&mut received)).await?? == 0 {
-            return Ok(());
+        let must_rebalance = client.must_rebalance && client.is_java();
+        match timeout_at(if must_rebalance { Instant::now() + APPLIED } else { deadline }, connection.read()).await {
+            // Without this request the client rebalances within 20 seconds.
+            Err(_) if must_rebalance => {
+                client.must_rebalance = false;
+                let fields = [("consumerGroup", "*")].into_iter().collect();
+                let notice = Frame::request(request::NOTIFY_CONSUMER_IDS_CHANGED, fields, Bytes::new());
+                connection.send(&Frame { flag: FLAG_ONE_WAY, ..notice }).await?;
+            }
+            Ok(Ok(true)) => {}
+            ended => return ended?.map(drop),
         }
     }
 }
 
 /// Returns false if the connection is to be closed.
 async fn answer(
-    socket: &mut (impl AsyncWrite + Unpin),
+    connection: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
     client: &mut Client,
     router: &Router<impl Instances>,
     bytes: Bytes,
@@ -77,10 +171,11 @@ async fn answer(
         return Ok(true);
     }
     client.language = Some(language);
+    connection.serialization = serialization;
     let topic = asked.fields.get("topic").filter(|topic| (1..=MAXIMUM_TOPIC_BYTES).contains(&topic.len()));
     let answer = match topic {
         _ if asked.code != request::GET_ROUTEINFO_BY_TOPIC => None,
-        Some(topic) => Some(router.answer(client, topic).await),
+        Some(topic) => Some(router.answer(client, connection, topic).await),
         None => Some(Answer::Missing),
     };
     let (code, remark, body) = match &answer {
@@ -95,14 +190,7 @@ async fn answer(
     let remark = remark.map(str::to_owned);
     let reply =
         Frame { opaque: asked.opaque, flag: FLAG_RESPONSE, remark, ..Frame::request(code, Fields::new(), body) };
-    send(socket, &reply, serialization).await?;
-    // Only Java's client takes requests from a name server. Without this one it rebalances within 20 seconds.
-    if std::mem::take(&mut client.must_rebalance) && language == Language::Java {
-        sleep(APPLIED).await;
-        let fields = [("consumerGroup", "*")].into_iter().collect();
-        let notice = Frame::request(request::NOTIFY_CONSUMER_IDS_CHANGED, fields, Bytes::new());
-        send(socket, &Frame { flag: FLAG_ONE_WAY, ..notice }, serialization).await?;
-    }
+    connection.send(&reply).await?;
     // Java's client stays with a name server as long as it is connected.
     Ok(!matches!(answer, Some(Answer::Refused(refusal)) if refusal.is_local()))
 }
@@ -115,12 +203,6 @@ fn explain(refusal: Refusal) -> &'static str {
         Refusal::Switching => "a switchover is in progress: ask again",
         Refusal::Unlinked => "no link selects the topic any more: use a name server of its instance",
     }
-}
-
-async fn send(socket: &mut (impl AsyncWrite + Unpin), frame: &Frame, serialization: Serialization) -> io::Result<()> {
-    let mut bytes = BytesMut::new();
-    frame::encode(frame, serialization, &mut bytes).map_err(io::Error::other)?;
-    write(socket, &bytes).await
 }
 
 async fn write(socket: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {

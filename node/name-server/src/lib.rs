@@ -4,21 +4,27 @@
 //! ```text
 //!   listener -> connection -> router -> placement (the instance of a topic)
 //!                  |-> agent    |-> handover (keeps the order of a producer that moves)
+//!                  |            |-> relocation (moves a consumer with its offsets)
+//!                  |            |-> survey (brokers that answer, groups that broadcast)
 //!                  '-> list     '-> instances (routes and queue ends) -> body (the route for the client)
 //! ```
 //!
-//! It changes nothing, neither at brokers nor in the replicated state. ADR 24 has the reasons for its rules.
+//! At brokers it changes only the offsets of consumers that move. ADR 24 and 32 have the reasons for its rules.
 
 mod agent;
 mod body;
+mod client;
 mod connection;
 mod handover;
 mod instances;
 mod list;
 mod listener;
+mod node;
 mod placement;
+mod relocation;
 mod roster;
 mod router;
+mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -26,8 +32,8 @@ use std::net::SocketAddr;
 
 use causeway_core::name::Name;
 
-pub use instances::Node;
 pub use listener::{bind, serve};
+pub use node::Node;
 
 /// The section `[name_server]` of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,8 +10,10 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
-use crate::instances::{Connected, Node};
-use crate::router::{Client, Router};
+use crate::client::Client;
+use crate::instances::Connected;
+use crate::node::Node;
+use crate::router::Router;
 use crate::{NameServerSettings, connection};
 
 /// Pause after the system refused a connection, for example for lack of file descriptors.
@@ -20,8 +22,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum time between two warnings about refused connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Time between two lists of the clients.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two lists of the clients, and two looks at the links.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Binds the address.
 ///
@@ -66,6 +68,7 @@ async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node
     spawn_local(async move {
         loop {
             board.set_followers(reported.roster.report(&reported.source));
+            reported.instances.update_surveys();
             sleep(REPORT_INTERVAL).await;
         }
     });

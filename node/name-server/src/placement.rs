@@ -1,7 +1,5 @@
 //! Finds the instance that serves a topic. Does no I/O.
 
-use std::collections::BTreeSet;
-
 use causeway_core::link::{Direction, GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
@@ -23,8 +21,8 @@ pub(crate) enum Placement<'a> {
     Source,
     /// The topic is served by the primary of this link.
     Linked(&'a Link),
-    /// Retries of a group, at the instances where it consumes.
-    Retries(BTreeSet<&'a Name>),
+    /// Retries of a group, with the links whose topics it consumes.
+    Retries(Vec<&'a Link>),
     /// Retries of a group whose offsets no link syncs.
     Unsynced(&'a str),
 }
@@ -42,12 +40,16 @@ pub(crate) enum Phase {
     Opening,
 }
 
+/// Links whose clients this name server serves.
+pub(crate) fn links_from<'a>(view: &'a State, source: &Name) -> impl Iterator<Item = &'a Link> {
+    view.links.values().filter(move |link| link.spec.source == *source && link.spec.direction == Direction::OneWay)
+}
+
 pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Placement<'a> {
     if topic == TEMPLATE_TOPIC {
         return Placement::Hidden;
     }
-    let is_from_here = |link: &&Link| link.spec.source == *source && link.spec.direction == Direction::OneWay;
-    let links = view.links.values().filter(is_from_here);
+    let links = links_from(view, source);
     if let Some(group) = topic.strip_prefix(RETRY_PREFIX) {
         return retries(links.filter(|link| is_kept(link, group)).collect(), group);
     }
@@ -59,14 +61,14 @@ pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Place
 }
 
 /// A consumer connects to all brokers of its routes, and a link writes no offsets where the group is connected. So the
-/// retries must name no instance at which the group does not consume.
+/// retries must name no instance at which the group has never consumed.
 fn retries<'a>(links: Vec<&'a Link>, group: &'a str) -> Placement<'a> {
     let first = GroupTopic { group: group.to_owned(), topic: String::new() };
     let consumes = |link: &&&Link| link.homes.range(&first..).next().is_some_and(|(place, _)| place.group == group);
-    let used: BTreeSet<&Name> = links.iter().filter(consumes).map(|link| &link.primary).collect();
+    let used: Vec<&Link> = links.iter().filter(consumes).copied().collect();
     match () {
         () if links.is_empty() => Placement::Unsynced(group),
-        () if used.is_empty() => Placement::Retries(links.iter().map(|link| &link.primary).collect()),
+        () if used.is_empty() => Placement::Retries(links),
         () => Placement::Retries(used),
     }
 }

@@ -1,23 +1,30 @@
 //! Decides which route a client gets for a topic.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+pub(crate) mod consumers;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
+use causeway_core::operation::OperationKind;
 use causeway_core::state::State;
-use causeway_rocketmq::wire::frame::Language;
-use causeway_runtime::status::node::Follower;
-use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use causeway_replication::clock;
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::body::{self, Part, Queues};
-use crate::handover::Handover;
+use self::consumers::STANDBY_TIMEOUT;
+use crate::body::{Body, Part, Queues};
+use crate::client::{Client, Peer, Told};
 use crate::instances::{Failure, Instances};
 use crate::placement::{Phase, Placement, RETRY_PREFIX, phase, place};
+use crate::relocation::Stage;
 use crate::roster::Roster;
+
+/// Time after a step of an operation in which a name server may not show all masters open yet.
+const SETTLING_MILLISECONDS: u64 = 30_000;
+
+/// Maximum time for which a client keeps its old route while the kind of its consumers is unknown.
+const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum time that a request waits for queues to open. A send that waits for its route fails after three seconds.
 const HOLD: Duration = Duration::from_secs(2);
@@ -62,71 +69,28 @@ impl Refusal {
     }
 }
 
-/// Everything known about the client at the other end of a connection.
-#[derive(Debug)]
-pub(crate) struct Client {
-    address: SocketAddr,
-    /// Language of its last request; none before the first.
-    pub(crate) language: Option<Language>,
-    /// True if the last answer changed the queues of its consumers.
-    pub(crate) must_rebalance: bool,
-    /// True if it consumes with a group that has no offsets at the standby.
-    stays: bool,
-    groups: BTreeSet<String>,
-    topics: BTreeMap<String, Told>,
+/// One attempt at the route of a link's topic.
+#[derive(Clone, Copy)]
+struct Request<'a> {
+    view: &'a State,
+    link: &'a Link,
+    topic: &'a str,
+    /// Time until which the answer may be put off.
+    until: Instant,
 }
 
-/// The last route that a client got for a topic of a link.
-#[derive(Debug)]
-struct Told {
-    instance: Name,
-    is_readable: bool,
-    is_writable: bool,
-    handover: Option<Handover>,
-}
-
-impl Client {
-    pub(crate) fn new(address: SocketAddr) -> Self {
-        Self {
-            address,
-            language: None,
-            must_rebalance: false,
-            stays: false,
-            groups: BTreeSet::new(),
-            topics: BTreeMap::new(),
-        }
+impl Request<'_> {
+    fn may_wait(&self) -> bool {
+        Instant::now() + PAUSE <= self.until
     }
 
-    fn follower(&self) -> Follower {
-        let language = match self.language {
-            Some(Language::Java) => "JAVA",
-            Some(Language::Cpp) => "CPP",
-            _ => "OTHER",
-        };
-        let ip = self.address.ip().to_canonical();
-        Follower { ip, language: language.to_owned(), groups: self.groups.clone(), stays: self.stays }
-    }
-
-    /// True if its producers ask for the route at each send while it has no writable queue.
-    fn asks_again(&self) -> bool {
-        matches!(self.language, Some(Language::Java | Language::Cpp))
-    }
-
-    /// True if its consumers must not get a queue without an address: those of C++ 1.x then deadlock, because they
-    /// update their routes while they rebalance.
-    fn needs_real_queues(&self) -> bool {
-        self.language == Some(Language::Cpp)
-    }
-
-    fn note(&mut self, topic: &str, part: &Part, handover: Option<Handover>) {
-        let (is_readable, is_writable) = (part.queues != Queues::None, part.is_writable());
-        let known = self.topics.get(topic);
-        self.must_rebalance |=
-            known.is_some_and(|told| (&told.instance, told.is_readable) != (&part.instance, is_readable));
-        if known.is_some() || self.topics.len() < MAXIMUM_TOPICS {
-            let told = Told { instance: part.instance.clone(), is_readable, is_writable, handover };
-            self.topics.insert(topic.to_owned(), told);
-        }
+    /// True if an operation has opened or closed only some masters. Producers would shard their keys over fewer queues.
+    fn is_half_open(&self, part: &Part, told: &Told) -> bool {
+        let link = self.link;
+        let is_switching = link.operation.as_ref().is_some_and(|operation| operation.kind == OperationKind::Switchover);
+        let is_recent = link.copies_both_ways() && clock::now().0.abs_diff(link.changed_at.0) < SETTLING_MILLISECONDS;
+        let is_closed = part.route.brokers.iter().any(|entry| !entry.permission.is_writable());
+        is_closed && (is_switching || is_recent && told.sends_to.as_ref() != Some(&part.instance))
     }
 }
 
@@ -142,31 +106,40 @@ impl<I: Instances> Router<I> {
         Self { instances, source, roster: Roster::default() }
     }
 
-    pub(crate) async fn answer(&self, client: &mut Client, topic: &str) -> Answer {
+    pub(crate) async fn answer(&self, client: &mut Client, peer: &mut impl Peer, topic: &str) -> Answer {
         let is_name = |group: &&str| group.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte));
         if client.groups.len() < MAXIMUM_GROUPS {
             client.groups.extend(topic.strip_prefix(RETRY_PREFIX).filter(is_name).map(str::to_owned));
         }
-        let answer = self.route(client, topic).await;
+        let answer = self.route(client, peer, topic).await;
         self.roster.put(client.address, client.follower());
         answer
     }
 
-    async fn route(&self, client: &mut Client, topic: &str) -> Answer {
+    async fn route(&self, client: &mut Client, peer: &mut impl Peer, topic: &str) -> Answer {
         let until = Instant::now() + HOLD;
         loop {
-            match self.attempt(client, topic, Instant::now() + PAUSE <= until).await {
-                Ok(Some(parts)) => return Answer::Route(body::write(&self.source, &parts)),
+            match self.attempt(client, peer, topic, until).await {
+                Ok(Some(body)) => return Answer::Route(body.write(&self.source)),
                 Ok(None) => sleep(PAUSE).await,
                 Err(answer) => return answer,
             }
         }
     }
 
-    /// Returns `None` to be called again, but only if `may_wait`.
-    async fn attempt(&self, client: &mut Client, topic: &str, may_wait: bool) -> Result<Option<Vec<Part>>, Answer> {
+    /// Returns `None` to be called again, but only before `until`.
+    async fn attempt(
+        &self,
+        client: &mut Client,
+        peer: &mut impl Peer,
+        topic: &str,
+        until: Instant,
+    ) -> Result<Option<Body>, Answer> {
         let view = self.instances.view();
-        let has_moved = client.topics.get(topic).is_some_and(|told| told.instance != self.source);
+        let has_moved = client
+            .topics
+            .get(topic)
+            .is_some_and(|told| told.reads.iter().chain(&told.sends_to).any(|at| *at != self.source));
         match place(&view, &self.source, topic) {
             Placement::Hidden => return Err(Answer::Missing),
             Placement::Source if has_moved => return Err(Answer::Refused(Refusal::Unlinked)),
@@ -178,67 +151,116 @@ impl<I: Instances> Router<I> {
                 );
             }
             Placement::Linked(link) if !client.stays => {
-                return Ok(self.linked(client, (&view, link), topic, may_wait).await?.map(|part| vec![part]));
+                let mut told = client.topics.remove(topic).unwrap_or_default();
+                let (reads, is_paused) = (told.reads.clone(), told.is_paused);
+                let body = self.linked(client, peer, &mut told, Request { view: &view, link, topic, until }).await;
+                client.must_rebalance |= reads.is_some() && (reads != told.reads || is_paused != told.is_paused);
+                if told.reads.is_some() && client.topics.len() < MAXIMUM_TOPICS {
+                    client.topics.insert(topic.to_owned(), told);
+                }
+                return body;
             }
-            Placement::Retries(instances) if !client.stays => return self.retries(instances, topic).await.map(Some),
+            Placement::Retries(links) if !client.stays => return self.retries(client, &links, topic).await.map(Some),
             _ => {}
         }
-        Ok(Some(vec![self.part(&self.source, topic).await?]))
+        Ok(Some(Body::of(vec![self.part(&self.source, topic).await?])))
     }
 
     async fn linked(
         &self,
-        client: &mut Client,
-        (view, link): (&State, &Link),
-        topic: &str,
-        may_wait: bool,
-    ) -> Result<Option<Part>, Answer> {
+        client: &Client,
+        peer: &mut impl Peer,
+        told: &mut Told,
+        request: Request<'_>,
+    ) -> Result<Option<Body>, Answer> {
+        let (Request { view, link, topic, .. }, phase) = (request, phase(request.link));
         if !self.instances.is_current() && !self.is_confirmed(link, topic).await {
             return Err(Answer::Refused(Refusal::Outdated));
         }
-        let (phase, asks_again, told) = (phase(link), client.asks_again(), client.topics.get_mut(topic));
         match phase {
-            Phase::Passing if may_wait => return Ok(None),
+            Phase::Passing if request.may_wait() => return Ok(None),
             // A client that got closed queues would keep them until its next request, long after the switchover.
-            Phase::Passing if told.is_some() => return Err(Answer::Refused(Refusal::Switching)),
+            Phase::Passing if told.reads.is_some() => return Err(Answer::Refused(Refusal::Switching)),
             _ => {}
         }
-        let (mut handover, mut sends_to) = (None, None);
-        // After a failover, the last messages at the lost instance are not copied.
-        if let Some(told) = told.filter(|_| asks_again && !link.undecided && phase != Phase::Pausing) {
-            if let Some(begun) = &mut told.handover {
-                if begun.is_done(&self.instances, view, link, topic).await {
-                    told.handover = None;
-                } else if may_wait {
-                    return Ok(None);
-                }
+        if !self.examine(client, peer, told, request).await {
+            // Leaves time for the questions of another attempt.
+            if Instant::now() + HOLD / 2 < request.until {
+                return Ok(None);
             }
-            sends_to = Some(told.instance.clone()).filter(|_| told.is_writable);
-            handover = Some(&mut told.handover);
+            let waited = told.unknown_since.get_or_insert_with(Instant::now).elapsed();
+            if told.reads.is_some() && !told.is_paused && phase != Phase::Pausing && waited < UNKNOWN_TIMEOUT {
+                return Err(Answer::Refused(Refusal::Switching));
+            }
         }
-        let mut part = self.at_primary(link, topic).await?;
-        let left = sends_to.filter(|instance| *instance != part.instance);
-        if left.is_none() && phase == Phase::Opening && !part.is_writable() && may_wait {
+        if let Some(body) = self.relocate(client, peer, told, request).await {
+            return Ok(Some(body));
+        }
+        // After a failover, the last messages at the lost instance are not copied.
+        let keeps_order = client.asks_again() && !link.undecided && phase != Phase::Pausing;
+        if let Some(begun) = &mut told.handover {
+            if !keeps_order || begun.is_done(&self.instances, view, link, topic).await {
+                told.handover = None;
+            } else if request.may_wait() {
+                return Ok(None);
+            }
+        }
+        self.compose(client, told, request, keeps_order).await
+    }
+
+    /// The queues of the primary, and the brokers of the standby.
+    async fn compose(
+        &self,
+        client: &Client,
+        told: &mut Told,
+        request: Request<'_>,
+        keeps_order: bool,
+    ) -> Result<Option<Body>, Answer> {
+        let (Request { link, topic, .. }, phase) = (request, phase(request.link));
+        let (part, old) = tokio::join!(self.at_primary(link, topic), self.at_standby(link, topic));
+        let mut part = part?;
+        let is_half_open = request.is_half_open(&part, told);
+        let is_leaving = keeps_order && told.sends_to.as_ref().is_some_and(|instance| *instance != part.instance);
+        if !is_leaving && phase == Phase::Opening && (is_half_open || !part.is_writable()) && request.may_wait() {
             return Ok(None);
         }
-        let handover = handover.and_then(Option::take).or_else(|| left.map(Handover::begin));
-        part.queues = match phase {
-            Phase::Pausing if client.needs_real_queues() => Queues::Readable,
-            Phase::Pausing => Queues::None,
-            _ if handover.is_some() => Queues::Readable,
-            _ => Queues::All,
+        let stays = part.instance == link.primary && Self::keeps_broadcast(client, told, request, old.is_none())?;
+        if keeps_order {
+            told.hand_over(&part.instance);
+        }
+        told.is_paused = phase == Phase::Pausing && !client.needs_real_queues() && !told.broadcasts;
+        let may_send = phase != Phase::Pausing && told.handover.is_none() && !is_half_open;
+        part.queues = match (!told.is_paused && !stays, may_send) {
+            (true, true) => Queues::All,
+            (true, false) => Queues::Readable,
+            (false, true) => Queues::Writable,
+            (false, false) => Queues::None,
         };
-        client.note(topic, &part, handover);
-        Ok(Some(part))
+        told.sends_to = part.is_writable().then(|| part.instance.clone());
+        told.reads = Some(if stays { link.standby() } else { &part.instance }.clone());
+        told.unknown_since = None;
+        told.relocation.iter_mut().for_each(|moving| moving.stage = Stage::Committing);
+        // Clients keep the addresses and the heartbeats of the brokers in their routes. Open transactions need that,
+        // and consumers that pop or assign their queues.
+        let old = old.filter(|old| old.instance != part.instance).map(|old| match stays {
+            true => Part { queues: Queues::Readable, ..old },
+            false => Part { queues: Queues::None, ..self.answering(&old) },
+        });
+        Ok(Some(Body::of([part].into_iter().chain(old).collect())))
     }
 
     /// Without a majority, the standby shows whether the state is still right: every operation opens it.
     async fn is_confirmed(&self, link: &Link, topic: &str) -> bool {
-        link.operation.is_none()
-            && match self.part(link.standby(), topic).await {
-                Ok(part) => !part.is_writable(),
-                Err(answer) => answer == Answer::Missing,
-            }
+        let is_vouched = self.instances.serves_alone();
+        // A failover lasts until the lost instance is back.
+        if link.operation.is_some() && !(is_vouched && phase(link) == Phase::Serving) {
+            return false;
+        }
+        match timeout(if is_vouched { STANDBY_TIMEOUT } else { HOLD }, self.part(link.standby(), topic)).await {
+            Ok(Ok(part)) => !part.is_writable(),
+            Ok(Err(Answer::Missing)) => true,
+            _ => is_vouched,
+        }
     }
 
     /// A topic that is not copied yet exists at one instance only.
@@ -250,20 +272,14 @@ impl<I: Instances> Router<I> {
         }
     }
 
-    async fn retries(&self, instances: BTreeSet<&Name>, topic: &str) -> Result<Vec<Part>, Answer> {
-        let found = join_all(instances.into_iter().map(|instance| self.part(instance, topic))).await;
-        let parts: Vec<Part> = found.iter().flatten().cloned().collect();
-        match found.into_iter().find_map(Result::err) {
-            Some(answer) if parts.is_empty() => Err(answer),
-            _ => Ok(parts),
-        }
-    }
-
     async fn part(&self, instance: &Name, topic: &str) -> Result<Part, Answer> {
         match self.instances.route(instance, topic).await {
             Ok(route) if route.is_proxied && *instance != self.source => Err(Answer::Refused(Refusal::Proxied)),
             Ok(route) => Ok(Part { instance: instance.clone(), route, queues: Queues::All }),
             Err(Failure::TopicMissing) => Err(Answer::Missing),
+            // No link copies a static topic, so it stays at the source.
+            Err(Failure::Static(body)) if *instance == self.source => Err(Answer::Route(body)),
+            Err(Failure::Static(_)) => Err(Answer::Missing),
             Err(Failure::Unavailable) => Err(Answer::Refused(Refusal::Away)),
         }
     }

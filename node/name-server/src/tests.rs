@@ -1,7 +1,9 @@
 //! Clients ask over a connection in memory. Both instances are simulated.
 
+mod kinds;
+
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +15,7 @@ use causeway_core::name::Name;
 use causeway_core::operation::{Operation, OperationKind, OperationStep};
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
+use causeway_core::topic::QueueId;
 use causeway_rocketmq::wire::code::{request, response};
 use causeway_rocketmq::wire::frame::{self, Frame};
 use causeway_rocketmq::{BrokerInfo, BrokerRoute, Permission, Queue, Route};
@@ -23,8 +26,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
+use crate::client::{Client, Peer};
 use crate::instances::{Failure, Instances};
-use crate::router::{Client, Router};
+use crate::relocation::Position;
+use crate::router::Router;
+use crate::survey::Survey;
 use crate::{connection, handover};
 
 const TOPIC: &str = "refunds";
@@ -33,11 +39,25 @@ const TOPIC: &str = "refunds";
 struct World {
     state: RefCell<State>,
     has_majority: Cell<bool>,
+    serves_alone: Cell<bool>,
     /// Permission of the topics by instance; an instance without one is away.
     permissions: RefCell<BTreeMap<&'static str, u32>>,
     is_proxied: Cell<bool>,
     /// End of every queue.
     end: Cell<i64>,
+    /// Permission at a second broker `b`.
+    second: Cell<Option<u32>>,
+    /// Holds for both instances.
+    survey: Rc<RefCell<Survey>>,
+    translated: RefCell<Vec<String>>,
+}
+
+struct Mute;
+
+impl Peer for Mute {
+    async fn queues(&mut self, _: &str, _: &str) -> Option<BTreeSet<QueueId>> {
+        None
+    }
 }
 
 impl Instances for Rc<World> {
@@ -49,24 +69,41 @@ impl Instances for Rc<World> {
         self.has_majority.get()
     }
 
+    fn serves_alone(&self) -> bool {
+        self.serves_alone.get()
+    }
+
     async fn route(&self, instance: &Name, topic: &str) -> Result<Arc<Route>, Failure> {
         let permission = Permission(*self.permissions.borrow().get(instance.as_str()).ok_or(Failure::Unavailable)?);
         if topic == "none" || topic == "new" && instance.as_str() == "hohhot" {
             return Err(Failure::TopicMissing);
         }
+        if topic == "static" {
+            return Err(Failure::Static(instance.to_string().into()));
+        }
         let (master, slaves) = (Some(format!("{instance}:1").into()), [(1, format!("{instance}:2").into())].into());
         let broker = BrokerInfo { name: "a".into(), cluster: "c".into(), master, slaves };
         let entry = BrokerRoute { broker, read_queues: 4, write_queues: 3, permission, topic_sys_flag: 0 };
-        Ok(Arc::new(Route {
-            topic: topic.into(),
-            brokers: vec![entry],
-            is_proxied: self.is_proxied.get(),
-            order: None,
-        }))
+        let second = self.second.get().map(|bits| {
+            let broker = BrokerInfo { name: "b".into(), ..entry.broker.clone() };
+            BrokerRoute { broker, permission: Permission(bits), ..entry.clone() }
+        });
+        let order = (topic == "ordered").then(|| "b:2;a:3".to_owned());
+        let brokers = [entry].into_iter().chain(second).collect();
+        Ok(Arc::new(Route { topic: topic.into(), brokers, is_proxied: self.is_proxied.get(), order }))
     }
 
     async fn end(&self, _: &Name, _: Queue) -> Result<i64, Failure> {
         Ok(self.end.get())
+    }
+
+    fn survey(&self, _: &Name) -> Rc<RefCell<Survey>> {
+        Rc::clone(&self.survey)
+    }
+
+    async fn translate(&self, Position { from, group, queue, .. }: Position<'_>) -> Result<(), Failure> {
+        self.translated.borrow_mut().push(format!("{group} {from} {} {}", queue.broker, queue.queue));
+        Ok(())
     }
 }
 
@@ -102,7 +139,7 @@ impl World {
         let router = Router::new(Rc::clone(self), name("qingdao"));
         let (client, list) = (Client::new(([127, 0, 0, 1], 1).into()), ["n1:9876".to_owned(), "n2:9876".to_owned()]);
         spawn_local(async move { connection::serve(served, client, &router, &list).await });
-        Application { socket, language, received: BytesMut::new(), notices: 0 }
+        Application { socket, language, received: BytesMut::new(), notices: 0, held: Some(BTreeMap::new()) }
     }
 }
 
@@ -112,6 +149,8 @@ struct Application {
     received: BytesMut,
     /// Number of requests to rebalance.
     notices: usize,
+    /// Broker of the queue that each group reads; `None` if the client answers no question.
+    held: Option<BTreeMap<&'static str, &'static str>>,
 }
 
 impl Application {
@@ -126,11 +165,26 @@ impl Application {
         loop {
             match frame::split(&mut self.received, 1 << 16).unwrap().map(|bytes| frame::decode(bytes).unwrap()) {
                 Some(reply) if reply.is_response() => return Some(reply).filter(|reply| reply.opaque == 7),
+                Some(question) if question.code == connection::CONSUMER_STATUS => self.tell(question).await,
                 Some(notice) => self.notices += usize::from(notice.code == request::NOTIFY_CONSUMER_IDS_CHANGED),
                 None if self.socket.read_buf(&mut self.received).await.ok()? == 0 => return None,
                 None => {}
             }
         }
+    }
+
+    async fn tell(&mut self, question: Frame) {
+        let Some(held) = &self.held else { return };
+        let broker = held.get(question.fields.get("group").unwrap());
+        let entry = broker.map(|broker| format!("{}:5", json!({ "brokerName": broker, "queueId": 1 })));
+        let body = format!(r#"{{"messageQueueTable":{{{}}}}}"#, entry.unwrap_or_default()).into();
+        let (reply, mut bytes) = (Frame { code: 0, flag: frame::FLAG_RESPONSE, body, ..question }, BytesMut::new());
+        frame::encode(&reply, frame::Serialization::Json, &mut bytes).unwrap();
+        self.socket.write_all(&bytes).await.unwrap();
+    }
+
+    async fn body(&mut self, topic: &str) -> Value {
+        serde_json::from_slice(&self.ask(request::GET_ROUTEINFO_BY_TOPIC, topic).await.unwrap().body).unwrap()
     }
 
     /// Brokers with their permissions, or the remark of a refusal.
@@ -159,9 +213,13 @@ fn run(test: impl AsyncFnOnce(Rc<World>)) {
     let world = World {
         state: RefCell::new(with_a_link()),
         has_majority: Cell::new(true),
+        serves_alone: Cell::new(false),
         permissions: RefCell::new([("qingdao", 6), ("hohhot", 4)].into()),
         is_proxied: Cell::new(false),
         end: Cell::new(9),
+        second: Cell::new(None),
+        survey: Rc::new(Survey { answering: ["a".into()].into(), is_complete: true, ..Survey::default() }.into()),
+        translated: RefCell::default(),
     };
     world.copy_to(5);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
@@ -198,7 +256,10 @@ fn a_switchover_takes_all_queues_until_the_target_is_open() {
         let mut client = world.connect("JAVA");
         assert_eq!(client.route(TOPIC).await, "a 6");
         world.step(OperationStep::Closing, 60);
-        assert_eq!([client.route(TOPIC).await, client.route(TOPIC).await], ["a 0, (switchover) 4"; 2]);
+        for _ in 0..3 {
+            assert_eq!(client.route(TOPIC).await, "a 0, (switchover) 4");
+            sleep(Duration::from_secs(1)).await;
+        }
         assert_eq!(client.notices, 1);
         world.step(OperationStep::Opening, 60);
         world.change(|link| link.primary = name("hohhot"));
@@ -292,6 +353,10 @@ fn a_node_without_a_majority_answers_only_while_the_standby_is_closed() {
             assert!(client.route(TOPIC).await.contains("no majority"));
             assert_eq!(client.route(TOPIC).await, "closed");
         }
+        world.serves_alone.set(true);
+        assert_eq!(world.connect("JAVA").route(TOPIC).await, "a 6", "an operator vouches for it");
+        world.permit(&[("qingdao", 6), ("hohhot", 6)]);
+        assert!(world.connect("JAVA").route(TOPIC).await.contains("no majority"), "the operator was wrong");
         world.permit(&[("qingdao", 4), ("hohhot", 4)]);
         world.step(OperationStep::Draining, 60);
         assert!(world.connect("JAVA").route(TOPIC).await.contains("no majority"), "it may have been aborted");
@@ -315,7 +380,9 @@ fn clients_are_reported_with_their_groups_up_to_a_limit() {
     run(async |world| {
         world.change(|link| link.spec.groups.exclude.push(Pattern::new("audit").unwrap()));
         let router = Router::new(world, name("qingdao"));
-        let ask = async |port, topic: &str| router.answer(&mut Client::new(([127, 0, 0, 1], port).into()), topic).await;
+        let ask = async |port, topic: &str| {
+            router.answer(&mut Client::new(([127, 0, 0, 1], port).into()), &mut Mute, topic).await
+        };
         for (port, topic) in (1..).zip([TOPIC, "%RETRY%\x1b", "%RETRY%audit", "%RETRY%billing"]) {
             ask(port, topic).await;
         }

@@ -7,7 +7,7 @@ use causeway_admin::state::committers::Automation;
 use causeway_cluster::Group;
 use causeway_cluster::transport::Tls;
 use causeway_dr::context::Context;
-use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, switchover_driver, topic_sync};
+use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, recalls, switchover_driver, topic_sync};
 use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::sites::stage_timer;
 use causeway_dr::{failover_rule, monitor, settings_sync};
@@ -135,6 +135,7 @@ impl Background {
         self.keep(table::SETTINGS_SYNC, |on| {
             settings_sync::keep_syncing(on.dr, Automation { cluster: Arc::new(on.cluster), user: settings_sync::USER })
         });
+        self.keep(table::RECALLS, |on| recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.dr.links));
         self.keep(table::FINISHED_RETRIES, |on| {

@@ -2,12 +2,13 @@
 
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use causeway_name_server::{NameServerSettings, Node};
 use causeway_runtime::tasks::table;
 
-use crate::app::Error;
 use crate::app::background::Background;
+use crate::app::{Error, serve_routes};
 use crate::config::NodeConfig;
 
 pub(super) struct Bound(Arc<TcpListener>, NameServerSettings);
@@ -23,8 +24,20 @@ pub(super) fn bind(config: &NodeConfig) -> Result<Option<Bound>, Error> {
 pub(super) fn start(background: &Background, bound: Option<Bound>) {
     let Some(Bound(listener, settings)) = bound else { return };
     background.keep(table::NAME_SERVER, move |on| {
-        let node =
-            Node { view: on.cluster.watch(), lease: on.lease, instances: on.instances, board: on.everywhere.nodes };
-        causeway_name_server::serve(Arc::clone(&listener), settings.clone(), node)
+        let is_ordered = Arc::new(AtomicBool::new(false));
+        let node = Node {
+            view: on.cluster.watch(),
+            lease: on.lease.clone(),
+            instances: Arc::clone(&on.instances),
+            board: Arc::clone(&on.everywhere.nodes),
+            serves_alone: Arc::clone(&is_ordered),
+        };
+        let served = causeway_name_server::serve(Arc::clone(&listener), settings.clone(), node);
+        async move {
+            tokio::select! {
+                () = served => {}
+                () = serve_routes::watch(&on, &is_ordered) => {}
+            }
+        }
     });
 }

@@ -38,6 +38,7 @@ pub fn execute(session: &mut Session, command: ClusterCommand) -> Result<Exit, F
         | ClusterCommand::Join { .. }
         | ClusterCommand::Rejoin { .. }
         | ClusterCommand::Restore { .. }
+        | ClusterCommand::ServeRoutes { .. }
         | ClusterCommand::Recover { .. } => Ok(Exit::Done),
         ClusterCommand::Backup { file, stale } => backup(session, &file, stale),
         ClusterCommand::Token { role, valid_hours } => token(session, role, valid_hours),

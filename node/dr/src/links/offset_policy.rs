@@ -90,6 +90,11 @@ pub(super) fn judge(
     judgement
 }
 
+/// True if writing `offset` advances a queue in which no consumer has committed since the link last wrote.
+pub(super) fn advances_own(found: Option<i64>, written: Option<WrittenOffset>, offset: i64) -> bool {
+    found.is_none_or(|found| found < offset && written.is_some_and(|written| written.explains(found)))
+}
+
 /// Author of the offset that the target has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Author {
@@ -235,6 +240,15 @@ mod tests {
         assert_eq!((both_ways.due.len(), both_ways.is_ahead), (1, false));
         let both_ways = judgement(Some(12), seen(12), written(11, None), true);
         assert_eq!((both_ways.due.len(), both_ways.is_moved, both_ways.is_ahead), (0, false, true));
+    }
+
+    #[test]
+    fn beside_connected_consumers_the_link_only_advances_its_own_offsets() {
+        let written = Some(WrittenOffset { offset: 5, replaced: None });
+        assert!(advances_own(Some(5), written, 9) && advances_own(None, None, 9));
+        assert!(!advances_own(Some(5), written, 3), "it would set them back");
+        assert!(!advances_own(Some(2), written, 9), "an operator set them back");
+        assert!(!advances_own(Some(6), written, 9) && !advances_own(Some(5), None, 9));
     }
 
     #[test]

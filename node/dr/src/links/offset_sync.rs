@@ -10,6 +10,9 @@
 //! instance where its consumers advance it. Once they do so at the target, the link stops writing there; a two-way link
 //! syncs to the source instead. Homes are committed, because a node that takes over could not work them out.
 //!
+//! Consumers that follow a switched link are connected to both instances, and move one by one. So there an offset also
+//! advances while they are connected, as long as it is the one that the link wrote.
+//!
 //! The owner of the partition that is copied into a queue does this for the queue, while its lease is valid.
 //!
 //! If there are more groups than one comparison can serve, those in use come first, and the others get their turn in
@@ -46,7 +49,7 @@ use crate::links::failure_log::FailureLog;
 use crate::links::group_creation::{GroupCreation, KnownGroups};
 use crate::links::groups::{Ends, Scope, TargetOffsets, TopicQueue, look};
 use crate::links::idle_groups::{End, IdleGroups};
-use crate::links::offset_policy::{Judgement, Noted, Notes, first_homes, judge, noted_now};
+use crate::links::offset_policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now};
 use crate::links::offset_translator::OffsetTranslator;
 use crate::links::offsets::{Proof, write_offsets};
 use crate::links::pops::Pops;
@@ -309,8 +312,17 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         });
         let free: Vec<_> = free.buffer_unordered(CONCURRENCY).collect().await;
         free.iter().filter(|(.., obstacle)| obstacle.is_none()).for_each(|(group, ..)| memory.idle.forget(group));
-        let (free, consumed): (Vec<_>, Vec<_>) =
+        let (mut free, mut consumed): (Vec<_>, Vec<_>) =
             free.into_iter().partition(|(group, _, why)| why.is_none() || memory.idle.is_idle(group, End::Target));
+        if End::left(self.link, self.way).is_some() {
+            for (group, due, why) in &mut consumed {
+                let untouched = due.extract_if(.., |(standing, offset)| {
+                    advances_own(standing.found, written(self.view, group, standing), *offset)
+                });
+                free.push((group, untouched.collect(), why.clone()));
+            }
+            consumed.retain(|(_, due, _)| !due.is_empty());
+        }
         let mut changes = Changes::new(self.view);
         for (group, due, _) in &free {
             due.iter().for_each(|(standing, offset)| changes.write(group, standing, *offset));

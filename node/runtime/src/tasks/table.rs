@@ -86,6 +86,10 @@ pub const PARTITION_RATES: Restarted =
 pub const PEER_STATUS: Restarted =
     Restarted { name: "peer_status", effect: "what this node shows of other nodes stands still" };
 
+/// Repeats recalls of timed messages at the other instance of a link.
+pub const RECALLS: Restarted =
+    Restarted { name: "recalls", effect: "timed messages that are recalled after a switchover may be delivered" };
+
 /// Writes refused connections to the audit trail.
 pub const REFUSAL_AUDIT: Restarted =
     Restarted { name: "refusal_audit", effect: "refused connections to instances are missing in the audit trail" };

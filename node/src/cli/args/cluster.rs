@@ -66,6 +66,15 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
+    /// Have this node's name server serve the last known primaries without a majority; only if nobody fails over
+    ServeRoutes {
+        /// Serve only confirmed primaries again
+        #[arg(long)]
+        stop: bool,
+        /// Configuration file of the node
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
     /// Draw a token that lets one more node in, once
     Token {
         /// Role of the node

@@ -42,14 +42,19 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 self.link.spec.name
             ));
         }
+        let mut at_both = None;
         if judgement.is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
             match ends.is_consumed_at_source(group).await {
                 Ok(false) => {}
-                Ok(true) => return leave(format!("its consumers are connected to {source} and to {target}")),
+                Ok(true) => at_both = Some(format!("its consumers are connected to {source} and to {target}")),
                 Err(error) => return leave(format!("who consumes with it at {source} is not known: {error}")),
             }
         }
-        if judgement.is_moved {
+        // Consumers leave a closed instance one by one, and the others still need their offsets.
+        if let Some(why) = at_both.take_if(|_| !self.link.is_closed(source)) {
+            return leave(why);
+        }
+        if judgement.is_moved && at_both.is_none() {
             let why = format!("its consumers moved it at {target}: that counts from now on");
             return Plan { is_moved: true, ..leave(why) };
         }
@@ -57,7 +62,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let TopicQueue { topic, queue } = place;
             format!("{target} accepted an offset of {topic} {queue} and does not have it: it is written again")
         });
-        let mut plan = Plan { why: not_taken, ..Plan::default() };
+        let mut plan = Plan { why: at_both.or(not_taken), ..Plan::default() };
         let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
             let step = self.step(ends, memory, group, &standing, known).await;
             (standing, step)
