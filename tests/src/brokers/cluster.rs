@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::panicking;
 
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::admin::Admin;
@@ -125,6 +126,13 @@ impl Cluster {
             self.admin().create_user(&acl.user);
             self.admin().allow(&acl.user, &[("Topic:*", &["Pub", "Sub", "Get"]), ("Group:*", &["Sub", "Get"])]);
         }
+    }
+
+    /// Pauses or resumes all masters and name servers.
+    pub fn set_paused(&self, is_paused: bool) {
+        let signal = if is_paused { Signal::STOP } else { Signal::CONT };
+        self.name_servers.iter().for_each(|server| server.process.signal(signal));
+        self.brokers.iter().for_each(if is_paused { Broker::pause } else { Broker::resume });
     }
 
     pub fn settings(&self) -> &ClusterSettings {

@@ -14,6 +14,7 @@ pub mod events;
 pub mod failover;
 pub mod fidelity;
 pub mod follow;
+pub mod ledger;
 pub mod links;
 pub mod masters;
 pub mod promotion;

@@ -107,7 +107,7 @@ impl Application {
     }
 }
 
-fn java(name: &str, (class, source): (&str, &str), jars: &Path, home: &Path) -> Command {
+pub(in crate::soak) fn java(name: &str, (class, source): (&str, &str), jars: &Path, home: &Path) -> Command {
     let classes = java::compiled(name, &[(&format!("{class}.java"), source)], jars);
     let mut command = Command::new("java");
     command.args(java::SMALL_JVM).arg(format!("-Duser.home={}", home.display()));

@@ -108,7 +108,7 @@ fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value) -> (String
     let seconds = |milliseconds: i64| format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100);
     let mut text = match moved.how {
         Move::Switchover(seconds) => format!("### Switchover with `--route-seconds {seconds}`"),
-        Move::Failover => "### Failover".to_owned(),
+        Move::Failover | Move::Silence => "### Failover".to_owned(),
     };
     let mut table = Table::new(&[
         "client",

@@ -24,6 +24,8 @@ pub enum Move {
     Switchover(u32),
     /// The brokers of the primary are killed first.
     Failover,
+    /// A failover, after all servers of the primary are paused: they accept connections and answer nothing.
+    Silence,
 }
 
 /// A move that was made. Times are milliseconds since 1970.
@@ -55,28 +57,33 @@ pub fn name(site: Site) -> &'static str {
 impl Regions {
     /// Creates the topics of these applications, and waits until the link copies them.
     pub fn start(node: &Node, kinds: &[Kind]) -> Self {
+        let mut settings = ClusterSettings::several_masters(Version::V5_5_0);
+        settings.timers |= kinds.contains(&Kind::Grpc);
+        Self::with_topics(node, &settings, &kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>(), TARGET_OFFSET)
+    }
+
+    /// Each queue of the target begins with `offset` other messages.
+    pub fn with_topics(node: &Node, settings: &ClusterSettings, topics: &[String], offset: i64) -> Self {
         let [source, target] = ["source", "target"].map(|name| {
-            let mut settings = ClusterSettings::several_masters(Version::V5_5_0);
-            settings.timers |= kinds.contains(&Kind::Grpc);
-            let cluster = Cluster::start(ClusterSettings { name: name.to_owned(), ..settings });
-            kinds.iter().for_each(|kind| cluster.admin().create_topic(&kind.name(), QUEUES));
+            let cluster = Cluster::start(ClusterSettings { name: name.to_owned(), ..settings.clone() });
+            topics.iter().for_each(|topic| cluster.admin().create_topic(topic, QUEUES));
             node.register(name, &cluster.access());
             cluster
         });
         // The first messages of the target are copies, so that the link does not copy them back.
         source.admin().create_topic(FILLER, QUEUES);
-        let filler = Numbered::new(TARGET_OFFSET.unsigned_abs() * u64::from(QUEUES * MASTERS));
+        let filler = Numbered::new(offset.unsigned_abs() * u64::from(QUEUES * MASTERS));
         java::produce_numbered(&source.access(), FILLER, &filler);
-        for name in kinds.iter().map(|kind| kind.name()) {
+        for name in topics {
             let (source, target) = (("source", FILLER), ("target", name.as_str()));
-            node.create_stream(&NewStream { name: &name, source, target, exact_born_timestamps: false });
-            node.wait_through(&name, TARGET_OFFSET);
-            succeeded(&node.command(&["stream", "delete", &name]));
+            node.create_stream(&NewStream { name, source, target, exact_born_timestamps: false });
+            node.wait_through(name, offset);
+            succeeded(&node.command(&["stream", "delete", name]));
         }
         let create = ["link", "create", "dr", "--from", "source", "--to", "target", "--exclude", FILLER];
         succeeded(&node.command(&create));
         node.wait_for("/v1/links/dr", "every stream to run", TIMEOUT, |link| {
-            link["figures"]["stream_states"]["running"] == kinds.len()
+            link["figures"]["stream_states"]["running"] == topics.len()
         });
         Self { source, target, primary: Site::Source }
     }
@@ -107,8 +114,11 @@ impl Regions {
                 let seconds = seconds.to_string();
                 succeeded(&node.command(&["link", "switchover", "dr", "--to", name(to), "--route-seconds", &seconds]));
             }
-            Move::Failover => {
-                self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9());
+            Move::Failover | Move::Silence => {
+                match how {
+                    Move::Silence => self.at(self.primary).set_paused(true),
+                    _ => self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9()),
+                }
                 succeeded(&node.command(&["link", "failover", "dr", "--to", name(to), "--force"]));
             }
         }
@@ -119,9 +129,14 @@ impl Regions {
     /// Starts the brokers that were lost in a failover, and copies what only they have.
     pub fn recover(&mut self, node: &Node) {
         let lost = if self.primary == Site::Source { Site::Target } else { Site::Source };
-        self.at(lost).brokers.iter_mut().for_each(|broker| broker.start());
+        self.at(lost).brokers.iter_mut().filter(|broker| !broker.is_started()).for_each(|broker| broker.start());
+        self.at(lost).set_paused(false);
         node.wait_for("/v1/links/dr", "the end of the failover", TIMEOUT, |link| link["operation"].is_null());
         succeeded(&node.command(&["link", "divergence", "dr", "--copy"]));
+    }
+
+    pub fn cluster(&self, site: Site) -> &Cluster {
+        if site == Site::Source { &self.source } else { &self.target }
     }
 
     fn at(&mut self, site: Site) -> &mut Cluster {

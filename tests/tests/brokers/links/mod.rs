@@ -8,6 +8,7 @@ mod drills;
 mod failover_rule;
 mod follow;
 mod groups;
+mod ledger;
 mod lost_region;
 mod pops;
 mod queues;

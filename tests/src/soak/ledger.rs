@@ -1,0 +1,135 @@
+//! One application with every kind of producer and consumer follows the moves of a link, and keeps its own ledger.
+
+pub mod book;
+pub mod command;
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use self::book::{Book, TOPICS};
+use super::follow::application::java;
+use super::follow::regions::{Moved, Regions, TIMEOUT};
+use super::links::fixture::now;
+use crate::brokers::{ClusterSettings, Version, broker_jars, client_jars};
+use crate::process::Process;
+use crate::scenario::markdown::{Table, grouped};
+use crate::scenario::node::Node;
+
+const SOURCE: (&str, &str) = ("Ledger", include_str!("../../java/Ledger.java"));
+
+/// Messages at the start of each queue of the target, so that its offsets differ from the source's.
+const FILLER: i64 = 200;
+
+/// Time after which a message whose recall did not work has arrived.
+const RECALLED: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// Use the client of 4.9.7 in place of 5.5.0.
+    pub is_old: bool,
+    /// Time for which transactions stay open.
+    pub open_seconds: u32,
+}
+
+pub struct Ledger {
+    process: Process,
+    path: PathBuf,
+    /// Groups that have to consume everything.
+    pub groups: Vec<&'static str>,
+}
+
+/// Starts both clusters and their link.
+pub fn regions(node: &Node) -> Regions {
+    let settings = ClusterSettings { timers: true, ..ClusterSettings::several_masters(Version::V5_5_0) }
+        .property("recallMessageEnable", "true")
+        .property("defaultMessageRequestMode", "POP")
+        .property("transactionCheckInterval", "10000")
+        .property("transactionCheckMax", "45");
+    Regions::with_topics(node, &settings, &TOPICS.map(str::to_owned), FILLER)
+}
+
+impl Ledger {
+    /// Returns when every group has consumed.
+    pub fn start(name_servers: &[String], folder: &Path, settings: Settings) -> Self {
+        let (version, jars) = if settings.is_old { ("4", broker_jars(Version::V4_9_7)) } else { ("5", client_jars()) };
+        let (mut command, path) = (java(&format!("ledger-{version}"), SOURCE, &jars, folder), folder.join("ledger"));
+        command.arg(name_servers.join(";")).arg(&path).args([&settings.open_seconds.to_string(), version]);
+        let process = Process::start("ledger", command, &path.with_extension("log"));
+        let groups = TOPICS.into_iter().chain(["broadcasting", "assigned"]);
+        let groups: Vec<_> = groups.chain((!settings.is_old).then_some("popping")).collect();
+        let mut ledger = Self { process, path, groups };
+        ledger.wait(|book, group| book.entries('C', group).next().is_none().then(|| "has not started".to_owned()));
+        ledger
+    }
+
+    pub fn book(&self) -> Book {
+        Book::parse(&std::fs::read_to_string(&self.path).unwrap_or_default())
+    }
+
+    /// Waits until no group has an obstacle.
+    fn wait(&mut self, obstacle: impl Fn(&Book, &str) -> Option<String>) {
+        let began = Instant::now();
+        loop {
+            let book = self.book();
+            let found = self.groups.iter().find_map(|group| Some(format!("{group} {}", obstacle(&book, group)?)));
+            let Some(why) = found else { return };
+            let goes_on = self.process.ended().is_none() && began.elapsed() < TIMEOUT;
+            assert!(goes_on, "{why}:\n{}", self.process.log_tail(20));
+            sleep(Duration::from_secs(1));
+        }
+    }
+
+    /// Waits until producers and groups work at the new primary. Other kinds of consumers stay where they are.
+    pub fn wait_followed(&mut self, regions: &Regions, moved: &Moved) {
+        let ports: Vec<u16> = regions.cluster(moved.to).brokers.iter().map(|broker| broker.port()).collect();
+        self.wait(|book, group| {
+            let is_used = |port: &u16| book.entries('C', group).any(|at| at.port == *port && at.at > moved.opened);
+            let sent = book.entries('S', group).next_back();
+            let sends =
+                sent.is_some_and(|sent| sent.at > moved.opened && (sent.port == 0 || ports.contains(&sent.port)));
+            (TOPICS.contains(&group) && !(sends && ports.iter().all(is_used))).then(|| "has not followed".to_owned())
+        });
+    }
+
+    /// Waits until everything that was acknowledged in this time is consumed.
+    pub fn wait_consumed(&mut self, time: &Range<i64>) {
+        self.wait(|book, group| {
+            let missing = book.missing(group, time);
+            (!missing.is_empty()).then(|| format!("lacks {missing:?}"))
+        });
+    }
+
+    /// Stops the producers, and waits until everything is consumed.
+    pub fn finish(&mut self) {
+        std::fs::write(self.path.with_extension("stop"), "").unwrap();
+        self.wait(|book, _| book.entries('E', "-").next().is_none().then(|| "still gets messages".to_owned()));
+        sleep(RECALLED);
+        self.wait_consumed(&(0..now()));
+    }
+
+    /// Checks that no group got a message out of order, or one that it must not get.
+    pub fn expect_sound(&self) {
+        let book = self.book();
+        assert_eq!(book.out_of_order(), [0; 0], "out of order");
+        for group in &self.groups {
+            assert_eq!(book.void(group), [0; 0], "{group} got messages that were rolled back or recalled");
+            assert_eq!(book.foreign(group), 0, "{group} used offsets of the other instance");
+        }
+    }
+
+    /// A table of each group's cost in this time.
+    pub fn report(&self, time: &Range<i64>) -> String {
+        let mut table =
+            Table::new(&["group", "producer's pause", "failed sends", "longest delay", "repeated", "missing"]);
+        let book = self.book();
+        for group in &self.groups {
+            let cost = book.cost(group, time);
+            let [pause, delay] = [cost.pause, cost.delay].map(|ms| format!("{}.{} s", ms / 1000, ms % 1000 / 100));
+            let [failed, repeated, missing] = [cost.failed_sends, cost.repeated, cost.missing].map(grouped);
+            table.row(&[(*group).to_owned(), pause, failed, delay, repeated, missing]);
+        }
+        table.text().to_owned()
+    }
+}

@@ -1,0 +1,63 @@
+//! `causeway-soak ledger`: three nodes; a switchover and back; then a region falls silent, fails over, and returns.
+
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::book::TOPICS;
+use super::{Ledger, Settings, regions};
+use crate::members::Members;
+use crate::ports::Ports;
+use crate::soak::follow::regions::{Move, name_server};
+use crate::soak::links::fixture::{Progress, now};
+
+#[derive(Debug, Clone, Args)]
+pub(in crate::soak) struct Options {
+    /// Use the client of 4.9.7 in place of 5.5.0
+    #[arg(long)]
+    old_client: bool,
+    /// The --route-seconds of each switchover before the failover
+    #[arg(long, value_delimiter = ',', default_value = "0,0")]
+    route_seconds: Vec<u32>,
+    /// Time for which transactions stay open; brokers forget a producer after 120 s without a heartbeat
+    #[arg(long, default_value_t = 160, value_name = "N")]
+    open_seconds: u32,
+}
+
+/// Prints the report. Panics when a promise is broken.
+pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCode {
+    let folder = tempfile::Builder::new().prefix("causeway-ledger-soak-").tempdir().unwrap().keep();
+    progress(&format!("starting nodes and brokers; logs and the ledger are in {}", folder.display()));
+    let ports = Ports::reserve();
+    let list: Vec<String> = (0..3).map(|place| format!("127.0.0.1:{}", ports.at(place))).collect();
+    let members = Members::found_each(&folder, &["local"; 3], |place, _| name_server(&list[place], &list));
+    let mut regions = regions(members.node(2));
+    let settings = Settings { is_old: options.old_client, open_seconds: options.open_seconds };
+    let mut ledger = Ledger::start(&list, &folder, settings);
+    for seconds in &options.route_seconds {
+        let moved = regions.make(members.node(2), Move::Switchover(*seconds));
+        ledger.wait_followed(&regions, &moved);
+        let time = moved.began..now();
+        ledger.wait_consumed(&(0..time.end));
+        println!("### Switchover with `--route-seconds {seconds}`\n\n{}", ledger.report(&time));
+        ledger.expect_sound();
+    }
+    progress("the primary falls silent");
+    // The others cannot follow a failover.
+    let all = std::mem::replace(&mut ledger.groups, TOPICS.to_vec());
+    let moved = regions.make(members.node(2), Move::Silence);
+    ledger.wait_followed(&regions, &moved);
+    progress("it returns");
+    regions.recover(members.node(2));
+    ledger.finish();
+    ledger.groups = all;
+    let book = ledger.book();
+    println!("### Failover from a silent region, and its return\n\n{}", ledger.report(&(moved.began..now())));
+    let (late, recalled) = (book.out_of_order().len(), book.void("timed").len());
+    println!("Out of order: {late}. Delivered although recalled: {recalled}.");
+    assert_eq!(book.void("transactional"), [0; 0], "rolled back, and delivered");
+    drop((ledger, members));
+    std::fs::remove_dir_all(folder).unwrap();
+    progress("every promise was kept");
+    ExitCode::SUCCESS
+}
