@@ -22,6 +22,10 @@ use crate::node::Node;
 /// Ends just before the consumer's next request. By then every producer has asked, and has left the old instance.
 pub(crate) const WAIT: Duration = Duration::from_secs(25);
 
+/// Time after a poll by which the client's heartbeat has begun. A consumer that starts queues during a heartbeat does
+/// not announce its new subscription, and brokers refuse its pulls for 30 seconds.
+pub(crate) const HEARTBEAT: Duration = Duration::from_millis(1_200);
+
 /// Age at which an unfinished move no longer affects the routes of retries.
 const EXPIRY: Duration = Duration::from_secs(100);
 
@@ -32,8 +36,8 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) enum Stage {
     /// The consumer reads the old instance, which gets all copies.
     Waiting,
-    /// It has a route without brokers.
-    Dropping,
+    /// It has had a route without brokers since this time.
+    Dropping(Instant),
     /// It has the new route, and commits its old queues.
     Committing,
 }
@@ -50,6 +54,11 @@ pub(crate) struct Relocation {
 }
 
 impl Relocation {
+    /// True while the new route has to wait. The consumer still reads its old queues.
+    pub(crate) fn awaits_heartbeat(&self) -> bool {
+        matches!(self.stage, Stage::Dropping(since) if since.elapsed() < HEARTBEAT)
+    }
+
     /// True from the round of requests in which the consumer is told to drop its queues, until it does.
     pub(crate) fn is_imminent(&self) -> bool {
         self.stage != Stage::Committing && (WAIT..EXPIRY).contains(&self.began.elapsed())

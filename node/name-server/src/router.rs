@@ -17,7 +17,7 @@ use crate::body::{Body, Part, Queues};
 use crate::client::{Client, Peer, Told};
 use crate::instances::{Failure, Instances};
 use crate::placement::{Phase, Placement, RETRY_PREFIX, phase, place};
-use crate::relocation::Stage;
+use crate::relocation::{Relocation, Stage};
 use crate::roster::Roster;
 
 /// Time after a step of an operation in which a name server may not show all masters open yet.
@@ -204,6 +204,9 @@ impl<I: Instances> Router<I> {
             } else if request.may_wait() {
                 return Ok(None);
             }
+        }
+        if told.relocation.as_ref().is_some_and(Relocation::awaits_heartbeat) && request.may_wait() {
+            return Ok(None);
         }
         self.compose(client, told, request, keeps_order).await
     }

@@ -25,8 +25,8 @@ pub(super) const STANDBY_TIMEOUT: Duration = Duration::from_millis(800);
 /// Time for which a broadcasting consumer waits for its instance, for example during a restart.
 pub(crate) const BROADCAST_PATIENCE: Duration = Duration::from_secs(120);
 
-/// Time in which the commits of a consumer reach its brokers. It does not wait for them.
-const COMMITTED: Duration = Duration::from_millis(150);
+/// Time in which the commits of a consumer reach its brokers, and its heartbeat ends.
+const COMMITTED: Duration = Duration::from_millis(500);
 
 /// Timeout for all questions to a client about one topic.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -136,7 +136,7 @@ impl<I: Instances> Router<I> {
         if let Some(queues) = self.held_at_standby(client, peer, link, topic).await {
             moving.queues = queues;
         }
-        moving.stage = Stage::Dropping;
+        moving.stage = Stage::Dropping(Instant::now());
         told.is_paused = true;
         told.hand_over(&link.primary);
         Some(Body { parts: Vec::new(), has_brokers: false })

@@ -1,7 +1,7 @@
 //! Routes for transactions, retries, order, and each kind of consumer.
 
 use super::*;
-use crate::relocation::WAIT;
+use crate::relocation::{HEARTBEAT, WAIT};
 use crate::router::consumers::BROADCAST_PATIENCE;
 
 const RETRIES: &str = "%RETRY%billing";
@@ -98,8 +98,10 @@ fn a_consumer_moves_after_the_producers_and_starts_with_translated_offsets() {
         for topic in [RETRIES, TOPIC, RETRIES] {
             assert_eq!(client.body(topic).await["brokerDatas"], json!([]));
         }
-        sleep(Duration::from_secs(1)).await;
+        let polled = Instant::now();
+        sleep(HEARTBEAT / 2).await;
         assert_eq!(client.route(TOPIC).await, "hohhot.a 6, a 0");
+        assert!(polled.elapsed() >= HEARTBEAT);
         assert_eq!((client.notices, world.translated.borrow().len()), (1, 0));
         assert_ne!(client.body(RETRIES).await["brokerDatas"], json!([]));
         assert_eq!(*world.translated.borrow(), ["billing qingdao a 1"]);
