@@ -76,6 +76,8 @@ fn retries<'a>(links: Vec<&'a Link>, group: &'a str) -> Placement<'a> {
 pub(crate) fn phase(link: &Link) -> Phase {
     match &link.operation {
         Some(operation) if operation.step == OperationStep::Opening => Phase::Opening,
+        // The primary stays open for as long as its standby could not take over.
+        Some(operation) if operation.step == OperationStep::Closing && operation.waits_for.is_some() => Phase::Serving,
         Some(operation) if operation.kind == OperationKind::Switchover && operation.route_seconds == 0 => {
             Phase::Passing
         }

@@ -1,7 +1,7 @@
 //! Lists the connected clients for the node's status report.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use causeway_core::name::Name;
@@ -28,13 +28,12 @@ impl Roster {
 
     pub(crate) fn report(&self, instance: &Name) -> Followers {
         let connected = self.0.borrow();
-        let different: BTreeSet<&Follower> = connected.values().collect();
         let mut bytes = 0;
-        let fitting = different.iter().copied().take_while(|client| {
+        let fitting = connected.values().take_while(|client| {
             bytes += CLIENT_BYTES + client.groups.iter().map(|group| group.len() + 3).sum::<usize>();
             bytes <= MAXIMUM_BYTES
         });
         let clients: Vec<Follower> = fitting.cloned().collect();
-        Followers { instance: instance.clone(), has_more: clients.len() < different.len(), clients }
+        Followers { instance: instance.clone(), has_more: clients.len() < connected.len(), clients }
     }
 }

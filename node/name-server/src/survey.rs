@@ -10,7 +10,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::MAXIMUM_HOMES;
 use causeway_core::name::Name;
 use causeway_core::state::State;
-use causeway_rocketmq::{Client, Recall};
+use causeway_rocketmq::Client;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::StreamExt as _;
 use tokio::task::{JoinHandle, spawn_local};
@@ -122,9 +122,7 @@ impl Watch {
             && let Ok(brokers) = client.brokers().await
         {
             let probes = futures::stream::iter(brokers).map(|broker| async move {
-                // Any queue will do, and a refusal is an answer.
-                let answer = timeout(PROBE_TIMEOUT, client.bounds_by_name(&Recall::queue(&broker.name))).await.ok()?;
-                answer.err().is_none_or(|error| error.class().is_some()).then_some(broker.name)
+                timeout(PROBE_TIMEOUT, client.answers(&broker.name)).await.ok()?.then_some(broker.name)
             });
             answering = probes.buffer_unordered(CONCURRENCY).filter_map(std::future::ready).collect().await;
         }
@@ -140,13 +138,13 @@ impl Watch {
 
     async fn search_at(&self, client: &Client, broker: &str) -> Option<()> {
         let groups = futures::stream::iter(client.groups(broker).await.ok()?.into_keys());
-        let asked = groups.map(|group| async move { (client.broadcast_topics(broker, &group).await, group) });
+        let asked = groups.map(|group| async move { (client.connected_group(broker, &group).await, group) });
         let (mut asked, mut result) = (asked.buffer_unordered(CONCURRENCY), Some(()));
-        while let Some((topics, group)) = asked.next().await {
+        while let Some((found, group)) = asked.next().await {
             let known = &mut self.survey.borrow_mut().broadcasts;
-            match topics {
-                Ok(topics) if topics.is_empty() => {}
-                Ok(topics) if known.len() < MAXIMUM_HOMES => _ = known.insert(group, topics),
+            match found {
+                Ok(found) if !found.broadcasts || found.topics.is_empty() => {}
+                Ok(found) if known.len() < MAXIMUM_HOMES => _ = known.insert(group, found.topics),
                 _ => result = None,
             }
         }

@@ -364,6 +364,15 @@ fn a_node_without_a_majority_answers_only_while_the_standby_is_closed() {
 }
 
 #[test]
+fn a_switchover_that_waits_for_its_standby_pauses_nobody() {
+    run(async |world| {
+        world.step(OperationStep::Closing, 60);
+        world.change(|link| link.operation.as_mut().unwrap().waits_for = Some("the disk is full".to_owned()));
+        assert_eq!(world.connect("JAVA").route(TOPIC).await, "a 6");
+    });
+}
+
+#[test]
 fn a_group_without_synced_offsets_stays() {
     run(async |world| {
         world.change(|link| link.spec.groups.exclude.push(Pattern::new("audit").unwrap()));
@@ -383,12 +392,15 @@ fn clients_are_reported_with_their_groups_up_to_a_limit() {
         let ask = async |port, topic: &str| {
             router.answer(&mut Client::new(([127, 0, 0, 1], port).into()), &mut Mute, topic).await
         };
-        for (port, topic) in (1..).zip([TOPIC, "%RETRY%\x1b", "%RETRY%audit", "%RETRY%billing"]) {
+        for (port, topic) in (1..).zip([TOPIC, "%RETRY%\x1b", "%RETRY%audit", "%RETRY%billing", TOPIC]) {
             ask(port, topic).await;
         }
         let report = router.roster.report(&router.source);
         let clients: Vec<_> = report.clients.iter().map(|client| json!([client.groups, client.stays])).collect();
-        assert_eq!(json!(clients), json!([[[], false], [[], true], [["audit"], true], [["billing"], false]]));
+        assert_eq!(
+            json!(clients),
+            json!([[[], false], [[], true], [["audit"], true], [["billing"], false], [[], false]])
+        );
         assert!(!report.has_more);
         for port in 0..2_000 {
             ask(port, &format!("%RETRY%group{port}")).await;

@@ -2,15 +2,19 @@
 
 pub mod book;
 pub mod command;
+mod plan;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use self::book::{Book, TOPICS};
+use self::plan::{CHECK_SECONDS, announced};
 use super::follow::application::java;
-use super::follow::regions::{Moved, Regions, TIMEOUT};
+use super::follow::regions::{Move, Moved, Regions, TIMEOUT};
 use super::links::fixture::now;
 use crate::brokers::{ClusterSettings, Version, broker_jars, client_jars};
 use crate::process::Process;
@@ -36,6 +40,7 @@ pub struct Settings {
 pub struct Ledger {
     process: Process,
     path: PathBuf,
+    settings: Settings,
     /// Groups that have to consume everything.
     pub groups: Vec<&'static str>,
 }
@@ -45,7 +50,7 @@ pub fn regions(node: &Node) -> Regions {
     let settings = ClusterSettings { timers: true, ..ClusterSettings::several_masters(Version::V5_5_0) }
         .property("recallMessageEnable", "true")
         .property("defaultMessageRequestMode", "POP")
-        .property("transactionCheckInterval", "10000")
+        .property("transactionCheckInterval", &(CHECK_SECONDS * 1000).to_string())
         .property("transactionCheckMax", "45");
     Regions::with_topics(node, &settings, &TOPICS.map(str::to_owned), FILLER)
 }
@@ -59,7 +64,7 @@ impl Ledger {
         let process = Process::start("ledger", command, &path.with_extension("log"));
         let groups = TOPICS.into_iter().chain(["broadcasting", "assigned"]);
         let groups: Vec<_> = groups.chain((!settings.is_old).then_some("popping")).collect();
-        let mut ledger = Self { process, path, groups };
+        let mut ledger = Self { process, path, settings, groups };
         ledger.wait(|book, group| book.entries('C', group).next().is_none().then(|| "has not started".to_owned()));
         ledger
     }
@@ -79,6 +84,32 @@ impl Ledger {
             assert!(goes_on, "{why}:\n{}", self.process.log_tail(20));
             sleep(Duration::from_secs(1));
         }
+    }
+
+    /// Waits until the brokers have had a heartbeat of each producer, and every client is known to follow.
+    pub fn wait_listed(node: &Node) -> Vec<Value> {
+        let list = node.wait_for("/v1/links/dr/clients", "clients that follow", TIMEOUT / 4, |list| {
+            let clients = list["items"].as_array().unwrap();
+            let sends = |topic| clients.iter().any(|client| client["group"] == format!("{topic}-producer"));
+            TOPICS.iter().all(sends) && clients.iter().all(|client| client["follows"] == true)
+        });
+        list["items"].as_array().unwrap().clone()
+    }
+
+    /// Makes a switchover, prints its cost, and holds it against its plan. Returns the time until all had followed.
+    pub fn switch_over(&mut self, regions: &mut Regions, node: &Node, how: Move) -> Range<i64> {
+        let plan = regions.plan(node, how);
+        assert_eq!(announced(&plan, "/lost_seconds"), 0);
+        assert!(how != Move::Default || plan["route_seconds"] == 0, "{plan:#}");
+        let moved = regions.make(node, how);
+        self.wait_followed(regions, &moved);
+        let time = moved.began..now();
+        // The next move would bring the application back to the messages that it has left behind.
+        self.wait_consumed(&(0..time.end));
+        println!("### {how:?}\n\n{plan:#}\n\n{}", self.report(&time));
+        self.expect_as_planned(&plan, &time, 0);
+        self.expect_sound();
+        time
     }
 
     /// Waits until producers and groups work at the new primary. Other kinds of consumers stay where they are.

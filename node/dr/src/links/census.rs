@@ -23,6 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// Every proxy in cluster mode consumes with this group.
 const GROUP_OF_PROXIES: &str = "CID_DefaultHeartBeatSyncerTopic";
 
+/// Setting of a broker that makes all consumers pop whose queues it assigns.
+const REQUEST_MODE: &str = "defaultMessageRequestMode";
+
 /// A producer or consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
@@ -92,8 +95,13 @@ async fn take(instances: &Arc<ClientPool>, instance: &Name) -> Census {
 }
 
 async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Census, Error> {
-    let (producers, groups, popping) =
-        tokio::try_join!(client.connected_producers(broker), client.groups(broker), client.popping_groups(broker))?;
+    let (producers, groups, popping, settings) = tokio::try_join!(
+        client.connected_producers(broker),
+        client.groups(broker),
+        client.popping_groups(broker),
+        client.broker_settings(broker, &[REQUEST_MODE])
+    )?;
+    let pops_by_default = settings.is_some_and(|settings| settings.get(REQUEST_MODE).is_some_and(|mode| mode == "POP"));
     let mut census = Census::default();
     census
         .missing
@@ -102,8 +110,8 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
         census.add(&group, ClientKind::Producer, clients, BTreeSet::new());
     }
     let groups = groups.keys().filter(|group| is_of_application(group) || *group == GROUP_OF_PROXIES);
-    let asked =
-        futures::stream::iter(groups).map(|group| async move { (group, client.connected_group(broker, group).await) });
+    let asked = futures::stream::iter(groups)
+        .map(|group| async move { (group, ask_group(client, broker, group, pops_by_default).await) });
     let mut asked = asked.buffer_unordered(CONCURRENCY);
     while let Some((group, connected)) = asked.next().await {
         match connected {
@@ -129,6 +137,15 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
         }
     }
     Ok(census)
+}
+
+async fn ask_group(client: &Client, broker: &str, group: &str, pops_by_default: bool) -> Result<ConnectedGroup, Error> {
+    let mut found = client.connected_group(broker, group).await?;
+    let may_pop = pops_by_default && kind(&found, false) == ClientKind::Push;
+    if let Some(first) = found.consumers.iter().find(|consumer| may_pop && consumer.language == "JAVA") {
+        found.pops = client.takes_assignments(broker, group, &first.id).await?;
+    }
+    Ok(found)
 }
 
 impl Census {

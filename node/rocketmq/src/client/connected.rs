@@ -1,5 +1,5 @@
 //! Producers and consumers that are connected to a broker (GET_ALL_PRODUCER_INFO, GET_CONSUMER_CONNECTION_LIST,
-//! GET_ALL_MESSAGE_REQUEST_MODE). A broker learns of a client from its heartbeats.
+//! GET_ALL_MESSAGE_REQUEST_MODE, GET_CONSUMER_RUNNING_INFO). A broker learns of a client from its heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -75,6 +75,15 @@ impl Client {
         let body = body_json(&master, &answer)?;
         let modes = members(body.get("messageRequestModeMap")).flat_map(|(_, groups)| members(Some(groups)));
         Ok(modes.filter(|(_, mode)| text(mode, "mode") == "POP").map(|(group, _)| group.clone()).collect())
+    }
+
+    /// True if a push consumer lets brokers assign its queues. It then pops where that is their default.
+    pub async fn takes_assignments(&self, broker: &str, group: &str, client: &str) -> Result<bool, Error> {
+        let fields = [("consumerGroup", group), ("clientId", client), ("jstackEnable", "false")].into_iter().collect();
+        let (master, answer) = self.ask_master_named(broker, request::GET_CONSUMER_RUNNING_INFO, fields).await?;
+        Ok(body_json(&master, &answer)?.get("properties").is_some_and(|settings| {
+            text(settings, "clientRebalance") == "false" && text(settings, "PROP_CONSUMEORDERLY") != "true"
+        }))
     }
 }
 

@@ -1,19 +1,17 @@
-//! Requests on behalf of applications that follow a link: unparsed routes, broadcasting groups, recalls of timers.
+//! Requests on behalf of applications that follow a link: unparsed routes, and recalls of timers.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use bytes::Bytes;
-use serde_json::Value;
 
+use super::Client;
 use super::index::UNIQUE_KEY;
 use super::pull::{Pull, PullRequest, Subscription};
-use super::{Client, body_json};
 use crate::error::Error;
 use crate::route::Queue;
-use crate::wire::code::{request, response};
+use crate::wire::code::request;
 use crate::wire::record::Record;
 
 /// `RequestCode.RECALL_MESSAGE`.
@@ -63,20 +61,6 @@ impl Client {
     pub async fn route_body(&self, topic: &str) -> Result<Bytes, Error> {
         let fields = [("topic", topic), ("acceptStandardJsonOnly", "true")].into_iter().collect();
         Ok(self.ask_name_servers(request::GET_ROUTEINFO_BY_TOPIC, fields).await?.1.body)
-    }
-
-    /// Topics of a group if its consumers are connected to a broker and broadcast; otherwise none.
-    pub async fn broadcast_topics(&self, broker: &str, group: &str) -> Result<BTreeSet<String>, Error> {
-        let fields = [("consumerGroup", group)].into_iter().collect();
-        let (master, answer) = match self.ask_master_named(broker, request::GET_CONSUMER_CONNECTION_LIST, fields).await
-        {
-            Err(Error::Refused { code: response::CONSUMER_NOT_ONLINE, .. }) => return Ok(BTreeSet::new()),
-            answered => answered?,
-        };
-        let body = body_json(&master, &answer)?;
-        let broadcasts = body.get("messageModel").and_then(Value::as_str) == Some("BROADCASTING");
-        let topics = body.get("subscriptionTable").and_then(Value::as_object).filter(|_| broadcasts);
-        Ok(topics.into_iter().flat_map(|topics| topics.keys().cloned()).collect())
     }
 
     /// Reads the recalls of applications from an offset of [`Recall::queue`] on.

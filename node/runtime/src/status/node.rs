@@ -43,7 +43,7 @@ pub struct Followers {
     pub instance: Name,
     /// True if the list is cut off.
     pub has_more: bool,
-    /// Equal clients of one host are listed once.
+    /// One for each connection.
     pub clients: Vec<Follower>,
 }
 

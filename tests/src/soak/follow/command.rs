@@ -107,6 +107,7 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
 fn judge(moved: &Moved, journals: &[(Kind, Journal)], groups: &Value) -> (String, Vec<String>) {
     let seconds = |milliseconds: i64| format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100);
     let mut text = match moved.how {
+        Move::Default => "### Switchover".to_owned(),
         Move::Switchover(seconds) => format!("### Switchover with `--route-seconds {seconds}`"),
         Move::Failover | Move::Silence => "### Failover".to_owned(),
     };

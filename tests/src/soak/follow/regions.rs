@@ -1,7 +1,10 @@
 //! Two clusters whose brokers have the same names, the link `dr` between them, and its moves.
 
+use std::process::Output;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use serde_json::Value;
 
 use super::application::{Application, Kind};
 use super::journal::TARGET_OFFSET;
@@ -20,6 +23,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(400);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Move {
+    /// A switchover without flags.
+    Default,
     /// With these `--route-seconds`.
     Switchover(u32),
     /// The brokers of the primary are killed first.
@@ -106,29 +111,45 @@ impl Regions {
         }
     }
 
+    fn standby(&self) -> Site {
+        if self.primary == Site::Source { Site::Target } else { Site::Source }
+    }
+
+    /// Loses the primary if the move is a failover, and runs the move's command.
+    fn command(&mut self, node: &Node, how: Move, flags: &[&str]) -> Output {
+        let (verb, flag) = match how {
+            Move::Default => ("switchover", None),
+            Move::Switchover(seconds) => ("switchover", Some(format!("--route-seconds={seconds}"))),
+            Move::Failover | Move::Silence => ("failover", Some("--force".to_owned())),
+        };
+        match how {
+            Move::Silence => self.at(self.primary).set_paused(true),
+            Move::Failover => self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9()),
+            Move::Default | Move::Switchover(_) => {}
+        }
+        let output = node.command(
+            &[&["link", verb, "dr", "--to", name(self.standby())], flag.as_deref().as_slice(), flags].concat(),
+        );
+        succeeded(&output);
+        output
+    }
+
+    /// The result of the move's dry run.
+    pub fn plan(&mut self, node: &Node, how: Move) -> Value {
+        serde_json::from_slice(&self.command(node, how, &["--dry-run", "--output", "json"]).stdout).unwrap()
+    }
+
     /// Makes the other instance the primary.
     pub fn make(&mut self, node: &Node, how: Move) -> Moved {
-        let (to, began) = (if self.primary == Site::Source { Site::Target } else { Site::Source }, now());
-        match how {
-            Move::Switchover(seconds) => {
-                let seconds = seconds.to_string();
-                succeeded(&node.command(&["link", "switchover", "dr", "--to", name(to), "--route-seconds", &seconds]));
-            }
-            Move::Failover | Move::Silence => {
-                match how {
-                    Move::Silence => self.at(self.primary).set_paused(true),
-                    _ => self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9()),
-                }
-                succeeded(&node.command(&["link", "failover", "dr", "--to", name(to), "--force"]));
-            }
-        }
+        let (to, began) = (self.standby(), now());
+        self.command(node, how, &[]);
         self.primary = to;
         Moved { how, to, began, opened: now() }
     }
 
     /// Starts the brokers that were lost in a failover, and copies what only they have.
     pub fn recover(&mut self, node: &Node) {
-        let lost = if self.primary == Site::Source { Site::Target } else { Site::Source };
+        let lost = self.standby();
         self.at(lost).brokers.iter_mut().filter(|broker| !broker.is_started()).for_each(|broker| broker.start());
         self.at(lost).set_paused(false);
         node.wait_for("/v1/links/dr", "the end of the failover", TIMEOUT, |link| link["operation"].is_null());

@@ -95,6 +95,13 @@ impl Book {
         first.filter(is_late).collect()
     }
 
+    /// Highest number of messages that were sent to a group in this many milliseconds.
+    pub fn most_sent_within(&self, group: &str, span: i64) -> usize {
+        let times: Vec<i64> = self.entries('S', topic_of(group)).map(|entry| entry.at).collect();
+        let from = |(place, first): (usize, &i64)| times[place..].partition_point(|at| *at < first + span);
+        times.iter().enumerate().map(from).max().unwrap_or(0)
+    }
+
     pub fn cost(&self, group: &str, time: &Range<i64>) -> Cost {
         let (mut first, mut repeated) = (BTreeMap::new(), 0);
         for entry in self.entries('C', group) {
@@ -124,6 +131,7 @@ mod tests {
         let book = Book::parse(&lines.map(|line| line.replacen(' ', " ordered ", 1) + "\n").collect::<String>());
         assert_eq!([book.out_of_order(), book.missing("ordered", &(0..99)), book.void("ordered")], [[0], [10], [11]]);
         assert_eq!(book.foreign("ordered"), 1);
+        assert_eq!([0, 11, 60].map(|span| book.most_sent_within("ordered", span)), [0, 2, 3]);
         let expected = Cost { pause: 50, failed_sends: 1, delay: 60, repeated: 1, missing: 1 };
         assert_eq!(book.cost("ordered", &(0..99)), expected);
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::book::TOPICS;
+use super::plan::announced;
 use super::{Ledger, Settings, regions};
 use crate::members::Members;
 use crate::ports::Ports;
@@ -16,9 +17,9 @@ pub(in crate::soak) struct Options {
     /// Use the client of 4.9.7 in place of 5.5.0
     #[arg(long)]
     old_client: bool,
-    /// The --route-seconds of each switchover before the failover
-    #[arg(long, value_delimiter = ',', default_value = "0,0")]
-    route_seconds: Vec<u32>,
+    /// The --route-seconds of both switchovers
+    #[arg(long, value_name = "N")]
+    route_seconds: Option<u32>,
     /// Time for which transactions stay open; brokers forget a producer after 120 s without a heartbeat
     #[arg(long, default_value_t = 160, value_name = "N")]
     open_seconds: u32,
@@ -34,25 +35,32 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     let mut regions = regions(members.node(2));
     let settings = Settings { is_old: options.old_client, open_seconds: options.open_seconds };
     let mut ledger = Ledger::start(&list, &folder, settings);
-    for seconds in &options.route_seconds {
-        let moved = regions.make(members.node(2), Move::Switchover(*seconds));
-        ledger.wait_followed(&regions, &moved);
-        let time = moved.began..now();
-        ledger.wait_consumed(&(0..time.end));
-        println!("### Switchover with `--route-seconds {seconds}`\n\n{}", ledger.report(&time));
-        ledger.expect_sound();
+    for _ in 0..2 {
+        Ledger::wait_listed(members.node(2));
+        ledger.switch_over(
+            &mut regions,
+            members.node(2),
+            options.route_seconds.map_or(Move::Default, Move::Switchover),
+        );
     }
     progress("the primary falls silent");
     // The others cannot follow a failover.
     let all = std::mem::replace(&mut ledger.groups, TOPICS.to_vec());
+    let (lost, plan, planned) = (now(), regions.plan(members.node(2), Move::Silence), now());
+    println!("### Plan of the failover\n\n{plan:#}\n");
     let moved = regions.make(members.node(2), Move::Silence);
     ledger.wait_followed(&regions, &moved);
+    ledger.expect_as_planned(&plan, &(lost..now()), moved.began - lost);
+    // The plan says that transactions, timers and retries wait for the region.
+    ledger.groups = vec!["plain", "ordered"];
+    ledger.wait_consumed(&(0..planned - announced(&plan, "/lost_seconds")));
+    ledger.groups = TOPICS.to_vec();
     progress("it returns");
     regions.recover(members.node(2));
     ledger.finish();
     ledger.groups = all;
     let book = ledger.book();
-    println!("### Failover from a silent region, and its return\n\n{}", ledger.report(&(moved.began..now())));
+    println!("### Failover from a silent region, and its return\n\n{}", ledger.report(&(lost..now())));
     let (late, recalled) = (book.out_of_order().len(), book.void("timed").len());
     println!("Out of order: {late}. Delivered although recalled: {recalled}.");
     assert_eq!(book.void("transactional"), [0; 0], "rolled back, and delivered");

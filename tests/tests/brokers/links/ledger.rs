@@ -3,11 +3,12 @@
 
 use causeway_rocketmq::{Client, ClientSettings};
 use causeway_tests::brokers::Cluster;
+use causeway_tests::link::{READINESS, check};
 use causeway_tests::ports::Ports;
 use causeway_tests::scenario::node::Node;
 use causeway_tests::soak::follow::regions::{Move, name_server};
 use causeway_tests::soak::ledger::{Ledger, Settings, regions};
-use causeway_tests::soak::links::fixture::{Site, now};
+use causeway_tests::soak::links::fixture::Site;
 use tokio::runtime::Runtime;
 
 /// Messages of five seconds, the interval at which consumers commit.
@@ -20,6 +21,29 @@ fn topics_with_open_transactions(cluster: &Cluster) -> Vec<String> {
     open.by_topic.into_keys().collect()
 }
 
+/// Each client is listed with its kind. Readiness names those that cannot follow a failover.
+fn expect_named(node: &Node) {
+    let clients = Ledger::wait_listed(node);
+    let warning = check(&node.get(READINESS), "clients").to_string();
+    let printed = String::from_utf8(node.command(&["link", "clients", "dr"]).stdout).unwrap();
+    println!("{printed}{warning}");
+    for (group, kind, count, is_named) in [
+        ("timed-producer", "producer", 1, false),
+        ("ordered", "push", 2, false),
+        ("popping", "pop", 2, true),
+        ("broadcasting", "broadcasting", 1, true),
+        ("assigned", "assigned", 1, true),
+    ] {
+        let own = clients.iter().filter(|client| client["group"] == group);
+        let facts = own.map(|client| {
+            ["instance", "address", "language", "version", "kind"].map(|field| client[field].as_str().unwrap())
+        });
+        assert_eq!(Vec::from_iter(facts), vec![["source", "127.0.0.1", "JAVA", "5.5.0", kind]; count], "{group}");
+        assert_eq!(warning.contains(&format!("{group}@127.0.0.1")), is_named, "{group}");
+        assert!(printed.contains(group), "{group}");
+    }
+}
+
 #[test]
 fn every_kind_of_application_comes_along_in_a_switchover_and_back() {
     let (folder, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
@@ -29,24 +53,19 @@ fn every_kind_of_application_comes_along_in_a_switchover_and_back() {
     let mut ledger = Ledger::start(&list, folder.path(), Settings { is_old: false, open_seconds: 20 });
     assert_eq!(topics_with_open_transactions(regions.cluster(Site::Source)), ["transactional"]);
 
-    let away = regions.make(&node, Move::Switchover(0));
-    ledger.wait_followed(&regions, &away);
-    let time = away.began..now();
-    // The way back would bring the application to the messages that it has left behind.
-    ledger.wait_consumed(&(0..time.end));
-    println!("{}", ledger.report(&time));
+    expect_named(&node);
+
+    let time = ledger.switch_over(&mut regions, &node, Move::Default);
     assert_eq!(topics_with_open_transactions(regions.cluster(Site::Source)), [""; 0]);
     for group in ["plain", "ordered", "broadcasting", "assigned"] {
         assert!(ledger.book().cost(group, &time).repeated <= UNCOMMITTED, "{group} moved without its offsets");
     }
 
-    let back = regions.make(&node, Move::Switchover(35));
-    ledger.wait_followed(&regions, &back);
+    let back = ledger.switch_over(&mut regions, &node, Move::Switchover(35));
     ledger.finish();
-    println!("{}", ledger.report(&(back.began..now())));
     ledger.expect_sound();
     let book = ledger.book();
     for topic in ["timed", "transactional"] {
-        assert!(book.entries('V', topic).any(|entry| (time.end..back.began).contains(&entry.at)), "{topic}");
+        assert!(book.entries('V', topic).any(|entry| (time.end..back.start).contains(&entry.at)), "{topic}");
     }
 }
