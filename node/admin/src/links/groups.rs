@@ -62,7 +62,7 @@ async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     // Where the link writes no offsets, those that move show consumers that no broker knows.
     let is_left_alone = looks.keys().any(|place| link.homes.get(place) == Some(target));
     let full = ends.target_names.full(&group);
-    let is_consumed = match ends.is_consumed_at_target(&group).await {
+    let is_consumed = match ends.is_used_at_standby(link, &group).await {
         Ok(false) if is_left_alone => {
             let moving = moving_groups(&ends.target, &ends.target_brokers, &[full.clone()].into()).await;
             moving.map(|moving| !moving.is_empty())

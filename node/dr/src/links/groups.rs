@@ -26,7 +26,7 @@ use futures::StreamExt as _;
 
 use crate::links::client_and_masters;
 use crate::links::offset_translator::{Found, OffsetTranslator, Question, Wanted};
-use crate::links::offsets::is_consumed;
+use crate::links::offsets::{consumers, is_consumed};
 use crate::links::pops::Pops;
 use crate::links::way_back::{WaysBack, ways_back};
 
@@ -140,6 +140,19 @@ impl Ends {
     /// [`Error`] if a broker does not answer.
     pub async fn is_consumed_at_source(&self, group: &str) -> Result<bool, Error> {
         is_consumed(&self.source, &self.source_brokers, &self.source_names.full(group)).await
+    }
+
+    /// True if the group has consumers of its own at the target. Those that follow a switched link do not count: they
+    /// are connected to both instances.
+    ///
+    /// # Errors
+    /// [`Error`] if a broker does not answer.
+    pub async fn is_used_at_standby(&self, link: &Link, group: &str) -> Result<bool, Error> {
+        if link.both_ways_since.is_none() {
+            return self.is_consumed_at_target(group).await;
+        }
+        let there = consumers(&self.target, &self.target_brokers, &self.target_names.full(group)).await?;
+        Ok(!there.is_subset(&consumers(&self.source, &self.source_brokers, &self.source_names.full(group)).await?))
     }
 
     /// True if consumers of the group are connected to the target.

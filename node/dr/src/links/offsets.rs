@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use causeway_rocketmq::{Client, CommittedOffset, Error};
 use causeway_runtime::supervisor::group_progress::rounds;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::{Instant, sleep};
 
 use crate::links::groups::TopicQueue;
@@ -90,6 +90,12 @@ pub async fn is_consumed(client: &Client, brokers: &[Arc<str>], group: &str) -> 
         }
     }
     Ok(false)
+}
+
+/// Client ids of the consumers of a group at these brokers.
+pub(super) async fn consumers(client: &Client, brokers: &[Arc<str>], group: &str) -> Result<BTreeSet<String>, Error> {
+    let asked = brokers.iter().map(|broker| client.consumers(broker, group));
+    futures::stream::iter(asked).buffered(CONCURRENCY).try_concat().await
 }
 
 /// Groups among these whose offsets change within a few seconds. They have consumers, even if no broker knows any:

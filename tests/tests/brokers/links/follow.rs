@@ -21,12 +21,13 @@ fn an_application_follows_without_a_restart_and_never_uses_offsets_of_the_other_
     let mut application = Application::start(Kind::QuickJava, &list[0], folder.path());
     regions.wait_ready(&mut application);
     wait_followed(&mut application, &regions.make(&node, Move::Switchover(0)));
-    // Its consumers stay connected to the source for minutes.
+    // Its consumers stay connected to the source.
     node.wait_for("/v1/links/dr/groups", "the offsets to be synced back", Duration::from_secs(100), |groups| {
         let group = &groups["items"][0];
         let is_near = group["repeated_messages"].as_u64().is_some_and(|messages| messages < 100);
         group["home"] == "target" && group["why"].is_null() && is_near
     });
+    succeeded(&node.command(&["link", "follow-group", "dr", "quick-java", "--dry-run"]));
     for how in [Move::Switchover(2), Move::Failover] {
         wait_followed(&mut application, &regions.make(&node, how));
     }

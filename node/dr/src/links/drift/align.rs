@@ -77,7 +77,7 @@ pub async fn in_use(ends: &Ends, look: &DriftReport, link: &Link) -> Left {
     let groups = alignable(look).into_iter().filter(|((kind, _), _)| *kind == Kind::Group);
     let groups: BTreeMap<&str, Changes<'_>> = groups.map(|((_, group), changes)| (group, changes)).collect();
     let asked = futures::stream::iter(groups.keys().copied()).map(|group| async move {
-        let why = match ends.is_consumed_at_target(group).await {
+        let why = match ends.is_used_at_standby(link, group).await {
             Ok(is_consumed) => is_consumed.then(connected),
             Err(error) => Some(unknown(error)),
         };
