@@ -29,7 +29,7 @@ pub struct Readiness {
     pub checks: Vec<Check>,
     /// What no check covers.
     #[serde(default)]
-    pub unchecked: Vec<String>,
+    pub uncovered: Vec<String>,
 }
 
 /// Rating of a check.

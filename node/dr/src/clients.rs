@@ -45,6 +45,9 @@ impl Clients {
         let censuses: [_; 2] = tokio::join!(primary, standby).into();
         let members: Vec<&Member> = censuses.iter().flat_map(|census| &census.members).collect();
         let mut follows = follows(context, asker.whole, link, &members).into_iter();
+        // Only the instance at which a consumer pops may know that it does.
+        let popping = members.iter().filter(|member| member.kind == ClientKind::Pop);
+        let popping: BTreeSet<_> = popping.map(|member| (&member.group, &member.client.id)).collect();
         let of_link: BTreeSet<&String> = link.homes.keys().map(|place| &place.group).collect();
         let mut clients = Self::default();
         for (instance, census) in instances.into_iter().zip(&censuses) {
@@ -61,6 +64,8 @@ impl Clients {
                     };
                 // Brokers do not tell the topics of these, so they may be the link's.
                 if is_known || is_producer || member.kind == ClientKind::Assigned && is_kept(link, &group) {
+                    let pops = !is_producer && popping.contains(&(&member.group, &member.client.id));
+                    let member = Member { kind: if pops { ClientKind::Pop } else { member.kind }, ..member.clone() };
                     clients
                         .all
                         .push((shown(link, instance, member, group, follows), is_known || asker.sees_everything));
@@ -115,7 +120,10 @@ impl Clients {
     #[must_use]
     pub fn reason_to_wait(&self, link: &Link) -> Option<String> {
         let at = &link.primary;
-        if let Some(named) = self.named(at, |client| client.follows != Some(true)) {
+        // Consumers that assign their queues stay where they are in any case.
+        if let Some(named) =
+            self.named(at, |client| client.follows != Some(true) && client.kind != ClientKind::Assigned)
+        {
             return Some(format!("these clients are not known to follow: {named}"));
         }
         let keeps_order = |client: &ClientView| match client.language.as_deref() {
@@ -149,8 +157,8 @@ fn follows(context: &Context, view: &State, link: &Link, members: &[&Member]) ->
     following::infer(members, &followers, is_whole || !is_served)
 }
 
-fn shown(link: &Link, instance: &Name, member: &Member, group: String, follows: Option<bool>) -> ClientView {
-    let Member { kind, client, .. } = member.clone();
+fn shown(link: &Link, instance: &Name, member: Member, group: String, follows: Option<bool>) -> ClientView {
+    let Member { kind, client, .. } = member;
     let language = Some(client.language).filter(|language| !language.is_empty());
     let (instance, address) = (instance.clone(), client.ip.map(|ip| ip.to_string()));
     let shown = ClientView {

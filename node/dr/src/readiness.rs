@@ -106,7 +106,7 @@ pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessm
         lag_messages,
         rto_seconds,
         checks,
-        unchecked: applications::unchecked(link),
+        uncovered: applications::uncovered(link),
     };
     Assessment { readiness, groups: compared, standby, primary, clients }
 }

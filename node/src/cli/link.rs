@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::cli::args::Format;
 use crate::cli::args::link::{CreateLinkArguments, LinkCommand, SelectionOptions, UpdateLinkArguments};
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::http::segment;
+use crate::cli::http::{WORK_TIMEOUT, segment};
 use crate::cli::language::own;
 use crate::cli::parse::start_text;
 use crate::cli::rule::rule_text;
@@ -358,7 +358,7 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
 }
 
 fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
-    let answer = session.api.get(&format!("{}/groups", path(name)))?;
+    let answer = session.api.get_within(&format!("{}/groups", path(name)), WORK_TIMEOUT)?;
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(Exit::Done);

@@ -8,6 +8,7 @@ use causeway_core::format::UNKNOWN;
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::http::WORK_TIMEOUT;
 use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::word;
@@ -18,7 +19,7 @@ use crate::cli::table::{Cell, Column, Table, Tone};
 /// # Errors
 /// [`Failure`].
 pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
-    let answer = session.api.get(&format!("{}/clients", path(name)))?;
+    let answer = session.api.get_within(&format!("{}/clients", path(name)), WORK_TIMEOUT)?;
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(Exit::Done);

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::http::WORK_TIMEOUT;
 use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::{effects, word};
@@ -92,7 +93,7 @@ fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure>
 /// # Errors
 /// [`Failure`].
 pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
-    let answer = session.api.get(&format!("{}/divergence", path(name)))?;
+    let answer = session.api.get_within(&format!("{}/divergence", path(name)), WORK_TIMEOUT)?;
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(Exit::Done);

@@ -6,6 +6,7 @@ use causeway_core::format::{UNKNOWN, counted, seconds};
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::http::WORK_TIMEOUT;
 use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -15,14 +16,14 @@ use crate::cli::table::{Cell, Column, Table, Tone};
 /// # Errors
 /// [`Failure`].
 pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
-    let answer = session.api.get(&format!("{}/readiness", path(name)))?;
+    let answer = session.api.get_within(&format!("{}/readiness", path(name)), WORK_TIMEOUT)?;
     let readiness: Readiness = session.api.read(&answer)?;
     let exit = if readiness.verdict == Verdict::NotReady { Exit::Failed } else { Exit::Done };
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(exit);
     }
-    let Readiness { primary, standby, verdict, rpo_seconds, lag_messages, rto_seconds, checks, unchecked, .. } =
+    let Readiness { primary, standby, verdict, rpo_seconds, lag_messages, rto_seconds, checks, uncovered, .. } =
         readiness;
     let found = checks.iter().filter(|check| check.verdict == verdict).count();
     let found = counted(u64::try_from(found).unwrap_or(u64::MAX), shown(verdict).0);
@@ -55,7 +56,7 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         ]);
     }
     session.screen.table(&table);
-    unchecked.into_iter().for_each(|what| session.screen.line(format!("not checked: {what}")));
+    uncovered.into_iter().for_each(|what| session.screen.line(format!("not checked: {what}")));
     Ok(exit)
 }
 

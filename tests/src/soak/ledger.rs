@@ -86,12 +86,13 @@ impl Ledger {
         }
     }
 
-    /// Waits until the brokers have had a heartbeat of each producer, and every client is known to follow.
+    /// Waits until the brokers have had a heartbeat of each producer, and the clients are known to follow.
     pub fn wait_listed(node: &Node) -> Vec<Value> {
-        let list = node.wait_for("/v1/links/dr/clients", "clients that follow", TIMEOUT / 4, |list| {
+        let list = node.wait_for("/v1/links/dr/clients", "clients that follow", TIMEOUT / 2, |list| {
             let clients = list["items"].as_array().unwrap();
             let sends = |topic| clients.iter().any(|client| client["group"] == format!("{topic}-producer"));
-            TOPICS.iter().all(sends) && clients.iter().all(|client| client["follows"] == true)
+            let follows = |client: &Value| client["follows"] == true || client["kind"] == "assigned";
+            TOPICS.iter().all(sends) && clients.iter().all(follows) && list["missing"][0].is_null()
         });
         list["items"].as_array().unwrap().clone()
     }

@@ -65,7 +65,7 @@ function asked(intro, work) {
 }
 
 async function readiness(_, to) {
-  const { primary, standby, verdict, checks, unchecked, rto_seconds: rto, at } = await get(`${to}/readiness`);
+  const { primary, standby, verdict, checks, uncovered, rto_seconds: rto, at } = await get(`${to}/readiness`);
   const found = checks.filter((check) => check.verdict === verdict).length;
   const [state, words] = {
     ready: ["ok", t("{} is ready to take over", standby)],
@@ -88,7 +88,7 @@ async function readiness(_, to) {
   return [
     notice(state, el("b", {}, words), anyway, aside(format.joined(took, t("checked at {}", format.time(at))))),
     findings(checks, SUBJECTS),
-    el("div", {}, el("p", {}, t("Not checked:")), sentences(unchecked)),
+    el("div", {}, el("p", {}, t("Not checked:")), sentences(uncovered)),
   ];
 }
 

@@ -17,7 +17,7 @@ type Key<'a> = (IpAddr, Option<&'a str>);
 /// For each member: true if it follows, none if that is not known. `is_whole` is false if followers may be missing.
 pub(super) fn infer(members: &[&Member], followers: &[&Follower], is_whole: bool) -> Vec<Option<bool>> {
     let mut groups: BTreeMap<(IpAddr, &str), BTreeSet<&str>> = BTreeMap::new();
-    for member in members {
+    for member in members.iter().filter(|member| polls(member)) {
         let Some(ip) = member.client.ip else { continue };
         let has_retries = matches!(member.kind, ClientKind::Push | ClientKind::Pop);
         groups.entry((ip, &member.client.id)).or_default().extend(has_retries.then_some(member.group.as_str()));
@@ -34,6 +34,12 @@ pub(super) fn infer(members: &[&Member], followers: &[&Follower], is_whole: bool
         (is_whole && own.iter().any(|key| !at_nodes.contains_key(key))).then_some(false)
     };
     members.iter().map(follows).collect()
+}
+
+/// False for a client that asks for routes only when it starts. Every client of 4.x polls the route of a template.
+fn polls(member: &Member) -> bool {
+    member.kind != ClientKind::Assigned
+        || member.client.version.as_ref().is_some_and(|version| version.starts_with('4'))
 }
 
 fn keys<'a>(ip: IpAddr, groups: impl Iterator<Item = &'a str>) -> Vec<Key<'a>> {
@@ -57,7 +63,11 @@ mod tests {
     fn inferred(members: &[(u8, &str, &str)], followers: &[(u8, &str)], is_whole: bool) -> Vec<Option<bool>> {
         let member = |&(host, id, group): &(u8, &str, &str)| Member {
             group: group.to_owned(),
-            kind: if group.is_empty() { ClientKind::Producer } else { ClientKind::Push },
+            kind: match group {
+                "" => ClientKind::Producer,
+                "assigned" => ClientKind::Assigned,
+                _ => ClientKind::Push,
+            },
             client: Connected {
                 id: id.to_owned(),
                 ip: Some([10, 0, 0, host].into()),
@@ -83,6 +93,7 @@ mod tests {
         assert_eq!(inferred(&producers, &[(1, ""), (1, "")], true), [Some(true), Some(true), Some(false)]);
         assert_eq!(inferred(&producers, &[(1, ""), (2, "")], true), [None, None, Some(true)], "one of two");
         assert_eq!(inferred(&producers, &[], false), [None; 3], "a node does not report");
+        assert_eq!(inferred(&[(1, "a", ""), (1, "b", "assigned")], &[(1, "")], true), [Some(true), None]);
     }
 
     #[test]

@@ -141,9 +141,10 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
 
 async fn ask_group(client: &Client, broker: &str, group: &str, pops_by_default: bool) -> Result<ConnectedGroup, Error> {
     let mut found = client.connected_group(broker, group).await?;
-    let may_pop = pops_by_default && kind(&found, false) == ClientKind::Push;
-    if let Some(first) = found.consumers.iter().find(|consumer| may_pop && consumer.language == "JAVA") {
-        found.pops = client.takes_assignments(broker, group, &first.id).await?;
+    if pops_by_default && kind(&found, false) == ClientKind::Push {
+        for topic in &found.topics {
+            found.pops = found.pops || client.has_popped(broker, group, topic).await?;
+        }
     }
     Ok(found)
 }

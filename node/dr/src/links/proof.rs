@@ -26,6 +26,9 @@ use crate::links::{CONCURRENCY, client_with_masters};
 /// Timeout of the whole proof.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Time in which a busy broker with a thousand topics changes one. It saves and registers them all, once per change.
+const TOPIC_CHANGE: Duration = Duration::from_millis(30);
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Proof {
     /// Number of topics of the link.
@@ -38,6 +41,8 @@ pub struct Proof {
     pub away: BTreeMap<String, String>,
     /// Topics that producers can write to.
     pub open: BTreeSet<String>,
+    /// Topics whose queues do not match those of the other instance one by one, so that keys change their queues.
+    pub resharded: BTreeSet<String>,
     /// Reasons why producers or consumers would fail.
     pub problems: Vec<String>,
     /// Risks, and parts of the proof that could not be made.
@@ -93,6 +98,8 @@ async fn examine(instances: &Arc<ClientPool>, view: &State, link: &Link, at: &Na
     topics::check_routes(&routes, &tables, &mut proof);
     // Topics are read before and after the change, which takes two requests for each.
     let rounds = u32::try_from(topics.len().div_ceil(CONCURRENCY).saturating_mul(2)).unwrap_or(u32::MAX);
-    proof.opens_within = read.saturating_mul(2).saturating_add(round_trip.saturating_mul(rounds));
+    let changes = TOPIC_CHANGE.saturating_mul(u32::try_from(topics.len()).unwrap_or(u32::MAX));
+    proof.opens_within =
+        read.saturating_mul(2).saturating_add(round_trip.saturating_mul(rounds)).saturating_add(changes);
     Ok(proof)
 }

@@ -26,7 +26,7 @@ pub(crate) fn measured(link: &Link, began: Instant) -> Measurement {
         lag_messages: None,
         rto_seconds: Some(1.5),
         checks: vec![check],
-        unchecked: Vec::new(),
+        uncovered: Vec::new(),
     };
     Measurement { version: link.version, began, took: Duration::ZERO, readiness, groups: None }
 }

@@ -147,7 +147,13 @@ impl Findings {
     /// Says what would happen.
     #[must_use]
     pub fn plan(&self, context: &Context, asker: Asker<'_>, link: &Link) -> MovePlan {
-        let noticed = noticed_within(asker.whole, link, &name_servers(context, asker.whole, link));
+        let mut serving = name_servers(context, asker.whole, link);
+        if !serving.is_empty() {
+            // Lost nodes no longer report that they serve routes.
+            let reports = context.nodes.all();
+            serving.extend(asker.whole.nodes.iter().filter(|(id, _)| !reports.contains_key(id)).map(|(_, node)| node));
+        }
+        let noticed = noticed_within(asker.whole, link, &serving);
         let proof = self.standby.0.as_ref().filter(|proof| proof.obstacles().is_empty() && !noticed.is_zero());
         let followers = proof.map(|proof| {
             let producers = (noticed + REQUEST_TIMEOUT + proof.opens_within).as_secs();
@@ -159,6 +165,11 @@ impl Findings {
         });
         let mut effects = self.effects(asker.view, link);
         effects.extend(followers.map(announced));
+        effects.extend((!serving.is_empty()).then(|| {
+            "consumers that broadcast would skip or repeat messages, those that pop or assign queues would stay \
+             behind, and those of 4.x could pause for minutes"
+                .to_owned()
+        }));
         effects.extend(self.standby.warnings(link));
         effects.extend(buses::warnings(asker.view, link, asker.sees_everything));
         MovePlan { dry_run: true, effects, route_seconds: 0, lost_seconds: self.lost_seconds, followers }

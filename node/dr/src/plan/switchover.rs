@@ -24,7 +24,7 @@ use crate::links::scope::topics_at;
 use crate::readiness::applications::ROUTE_INTERVAL;
 use crate::readiness::{Assessment, assess, buses};
 use crate::summary::surveys;
-use crate::text::{counted, joined};
+use crate::text::{counted, joined, named};
 
 /// Maximum number of topics that a dry run names as delays.
 const MAXIMUM_DELAYS: usize = 20;
@@ -118,8 +118,10 @@ impl Findings {
             .rpo_seconds
             .and_then(|seconds| Duration::try_from_secs_f64(seconds.max(0.0)).ok())
             .filter(|_| delays.is_empty());
+        let resharded = (!standby.resharded.is_empty())
+            .then(|| format!("these topics have other queues at {to}: {}", named(&standby.resharded)));
         Ok(Self {
-            reason_to_wait: clients.reason_to_wait(link),
+            reason_to_wait: clients.reason_to_wait(link).or(resharded),
             is_whole: !(leaves_some
                 || stays(ClientKind::Push)
                 || stays(ClientKind::Producer) && transactions != Some(0)),

@@ -84,7 +84,7 @@ pub(crate) fn noticed_within(view: &State, link: &Link, name_servers: &[&Node]) 
 }
 
 /// What no check covers.
-pub(super) fn unchecked(link: &Link) -> Vec<String> {
+pub(super) fn uncovered(link: &Link) -> Vec<String> {
     let standby = link.standby();
     vec![
         format!("whether applications reach {standby}, and whether it can carry their load"),

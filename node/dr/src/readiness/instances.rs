@@ -114,6 +114,11 @@ pub(super) fn topics(
 /// Adds the messages in queues that nobody copies to the check of copying.
 pub(super) fn with_unread(copying: Check, link: &Link, primary: Option<&Primary>) -> Check {
     let (verdict, message, advice) = match primary.map(|primary| (primary.unreadable(), primary.uncounted())) {
+        None if copying.verdict == Verdict::Ready => (
+            Verdict::AtRisk,
+            format!("whether {} has further messages is not known", link.primary),
+            format!("causeway instance test {}", link.primary),
+        ),
         None | Some((None, 0)) => return copying,
         Some((Some(why), _)) => (Verdict::NotReady, why, format!("causeway link drift {}", link.spec.name)),
         Some((None, messages)) => (
@@ -140,6 +145,15 @@ mod tests {
 
     fn away<T>() -> Result<T, RequestError> {
         Err(RequestError::new(ErrorCode::Unreachable, "no broker answers"))
+    }
+
+    #[test]
+    fn nothing_is_copied_to_the_end_while_the_primary_is_silent() {
+        let found = with_unread(check("copying", (Verdict::Ready, "to the end".to_owned(), None)), &link(), None);
+        assert_eq!(
+            (found.verdict, &*found.message),
+            (Verdict::AtRisk, "whether qingdao has further messages is not known")
+        );
     }
 
     #[test]

@@ -65,7 +65,7 @@ mod tests {
                 lag_messages: Some(10),
                 rto_seconds: Some(seconds),
                 checks: Vec::new(),
-                unchecked: Vec::new(),
+                uncovered: Vec::new(),
             };
             (name(link), readiness)
         };

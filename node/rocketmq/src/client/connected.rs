@@ -1,5 +1,5 @@
 //! Producers and consumers that are connected to a broker (GET_ALL_PRODUCER_INFO, GET_CONSUMER_CONNECTION_LIST,
-//! GET_ALL_MESSAGE_REQUEST_MODE, GET_CONSUMER_RUNNING_INFO). A broker learns of a client from its heartbeats.
+//! GET_ALL_MESSAGE_REQUEST_MODE, VIEW_BROKER_STATS_DATA). A broker learns of a client from its heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -77,13 +77,14 @@ impl Client {
         Ok(modes.filter(|(_, mode)| text(mode, "mode") == "POP").map(|(group, _)| group.clone()).collect())
     }
 
-    /// True if a push consumer lets brokers assign its queues. It then pops where that is their default.
-    pub async fn takes_assignments(&self, broker: &str, group: &str, client: &str) -> Result<bool, Error> {
-        let fields = [("consumerGroup", group), ("clientId", client), ("jstackEnable", "false")].into_iter().collect();
-        let (master, answer) = self.ask_master_named(broker, request::GET_CONSUMER_RUNNING_INFO, fields).await?;
-        Ok(body_json(&master, &answer)?.get("properties").is_some_and(|settings| {
-            text(settings, "clientRebalance") == "false" && text(settings, "PROP_CONSUMEORDERLY") != "true"
-        }))
+    /// True if a group has acknowledged a popped message of a topic since the broker started.
+    pub async fn has_popped(&self, broker: &str, group: &str, topic: &str) -> Result<bool, Error> {
+        let fields = [("statsName", "GROUP_ACK_NUMS"), ("statsKey", &format!("{topic}@{group}"))].into_iter().collect();
+        match self.ask_master_named(broker, request::VIEW_BROKER_STATS_DATA, fields).await {
+            // The counter does not exist.
+            Err(Error::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(false),
+            answered => answered.map(|_| true),
+        }
     }
 }
 

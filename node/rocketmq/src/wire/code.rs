@@ -50,8 +50,8 @@ pub mod request {
     pub const GET_CONSUMER_CONNECTION_LIST: i32 = RequestCode::GetConsumerConnectionList.to_i32();
     /// Connected producers of all groups.
     pub const GET_ALL_PRODUCER_INFO: i32 = RequestCode::GetAllProducerInfo.to_i32();
-    /// Settings and state of a consumer, which the broker asks for them.
-    pub const GET_CONSUMER_RUNNING_INFO: i32 = RequestCode::GetConsumerRunningInfo.to_i32();
+    /// One counter of a broker.
+    pub const VIEW_BROKER_STATS_DATA: i32 = RequestCode::ViewBrokerStatsData.to_i32();
     /// Groups that a broker tells to pop.
     pub const GET_ALL_MESSAGE_REQUEST_MODE: i32 = RequestCode::GetAllMessageRequestMode.to_i32();
     /// Deletes a consumer group from one broker.
@@ -119,7 +119,7 @@ pub mod request {
         GET_TOPIC_STATS_INFO,
         GET_CONSUMER_CONNECTION_LIST,
         GET_ALL_PRODUCER_INFO,
-        GET_CONSUMER_RUNNING_INFO,
+        VIEW_BROKER_STATS_DATA,
         GET_ALL_MESSAGE_REQUEST_MODE,
         DELETE_SUBSCRIPTIONGROUP,
         GET_CONSUME_STATS,

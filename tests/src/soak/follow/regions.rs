@@ -115,6 +115,11 @@ impl Regions {
         if self.primary == Site::Source { Site::Target } else { Site::Source }
     }
 
+    /// Pauses all servers of the primary.
+    pub fn silence(&mut self) {
+        self.at(self.primary).set_paused(true);
+    }
+
     /// Loses the primary if the move is a failover, and runs the move's command.
     fn command(&mut self, node: &Node, how: Move, flags: &[&str]) -> Output {
         let (verb, flag) = match how {
@@ -123,7 +128,7 @@ impl Regions {
             Move::Failover | Move::Silence => ("failover", Some("--force".to_owned())),
         };
         match how {
-            Move::Silence => self.at(self.primary).set_paused(true),
+            Move::Silence => self.silence(),
             Move::Failover => self.at(self.primary).brokers.iter_mut().for_each(|broker| broker.kill9()),
             Move::Default | Move::Switchover(_) => {}
         }

@@ -31,7 +31,8 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     progress(&format!("starting nodes and brokers; logs and the ledger are in {}", folder.display()));
     let ports = Ports::reserve();
     let list: Vec<String> = (0..3).map(|place| format!("127.0.0.1:{}", ports.at(place))).collect();
-    let members = Members::found_each(&folder, &["local"; 3], |place, _| name_server(&list[place], &list));
+    let mut members =
+        Members::found_each(&folder, &["source", "third", "target"], |place, _| name_server(&list[place], &list));
     let mut regions = regions(members.node(2));
     let settings = Settings { is_old: options.old_client, open_seconds: options.open_seconds };
     let mut ledger = Ledger::start(&list, &folder, settings);
@@ -43,10 +44,14 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
             options.route_seconds.map_or(Move::Default, Move::Switchover),
         );
     }
-    progress("the primary falls silent");
+    progress("the primary and its node fall silent");
     // The others cannot follow a failover.
     let all = std::mem::replace(&mut ledger.groups, TOPICS.to_vec());
-    let (lost, plan, planned) = (now(), regions.plan(members.node(2), Move::Silence), now());
+    let lost = now();
+    regions.silence();
+    members.pause(0);
+    members.wait_leader();
+    let (plan, planned) = (regions.plan(members.node(2), Move::Silence), now());
     println!("### Plan of the failover\n\n{plan:#}\n");
     let moved = regions.make(members.node(2), Move::Silence);
     ledger.wait_followed(&regions, &moved);
@@ -56,6 +61,7 @@ pub(in crate::soak) fn run(options: &Options, progress: Progress<'_>) -> ExitCod
     ledger.wait_consumed(&(0..planned - announced(&plan, "/lost_seconds")));
     ledger.groups = TOPICS.to_vec();
     progress("it returns");
+    members.resume(0);
     regions.recover(members.node(2));
     ledger.finish();
     ledger.groups = all;

@@ -26,8 +26,8 @@ impl Ledger {
         }
     }
 
-    /// Checks the pauses and repeats of each group in this time. `outage` is the time from the loss of the primary to the
-    /// command, in milliseconds.
+    /// Checks the pauses and repeats of each group in this time. `outage` is the time from the loss of the primary to
+    /// the command, in milliseconds.
     pub fn expect_as_planned(&self, plan: &Value, time: &Range<i64>, outage: i64) {
         let book = self.book();
         let limit = |figure: &str| announced(plan, &format!("/followers/{figure}_seconds"));

@@ -4,6 +4,7 @@
 use causeway_rocketmq::{Client, ClientSettings};
 use causeway_tests::brokers::Cluster;
 use causeway_tests::link::{READINESS, check};
+use causeway_tests::members::succeeded;
 use causeway_tests::ports::Ports;
 use causeway_tests::scenario::node::Node;
 use causeway_tests::soak::follow::regions::{Move, name_server};
@@ -25,7 +26,7 @@ fn topics_with_open_transactions(cluster: &Cluster) -> Vec<String> {
 fn expect_named(node: &Node) {
     let clients = Ledger::wait_listed(node);
     let warning = check(&node.get(READINESS), "clients").to_string();
-    let printed = String::from_utf8(node.command(&["link", "clients", "dr"]).stdout).unwrap();
+    let printed = succeeded(&node.command(&["link", "clients", "dr"]));
     println!("{printed}{warning}");
     for (group, kind, count, is_named) in [
         ("timed-producer", "producer", 1, false),
@@ -60,6 +61,9 @@ fn every_kind_of_application_comes_along_in_a_switchover_and_back() {
     for group in ["plain", "ordered", "broadcasting", "assigned"] {
         assert!(ledger.book().cost(group, &time).repeated <= UNCOMMITTED, "{group} moved without its offsets");
     }
+
+    let popping = Ledger::wait_listed(&node).into_iter().filter(|client| client["group"] == "popping");
+    assert_eq!(Vec::from_iter(popping.map(|client| client["kind"].clone())), ["pop"; 4], "at both instances");
 
     let back = ledger.switch_over(&mut regions, &node, Move::Switchover(35));
     ledger.finish();

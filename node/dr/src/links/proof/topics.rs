@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_core::topic::QueueId;
 use causeway_runtime::queue_life::unreadable_queues;
 
 use super::Proof;
@@ -18,7 +19,11 @@ pub(super) fn check_queues(view: &State, link: &Link, at: &Name, tables: &Tables
     let topics = topics_at(view, link, at);
     for stream in view.selected_streams_from(link, link.other_instance(at)) {
         let Some(topic) = topics.get(&stream.spec.target.topic) else { continue };
-        for (_, partition) in view.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over()) {
+        let partitions = || view.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over());
+        let copied = partitions().map(|(id, partition)| (partition.source(id).queue_id(), &partition.target)).collect();
+        let counts = tables.iter().filter_map(|(broker, table)| Some((&**broker, table.get(topic)?.write_queues)));
+        proof.resharded.extend((!keeps_positions(&copied, counts)).then(|| topic.clone()));
+        for (_, partition) in partitions() {
             match tables.get(partition.target.broker.as_str()).map(|table| table.get(topic)) {
                 Some(None) => _ = missing.insert(topic),
                 Some(Some(real)) if real.read_queues <= partition.target.queue => _ = unreadable.insert(topic),
@@ -35,6 +40,12 @@ pub(super) fn check_queues(view: &State, link: &Link, at: &Name, tables: &Tables
     proof.problems.extend(some(missing).map(|topics| format!("topics are missing at its brokers: {topics}")));
     proof.problems.extend(some(unreadable).map(|topics| format!("consumers cannot read all queues of {topics}")));
     proof.problems.extend(some(unwritable).map(|topics| format!("producers get no queue of {topics}")));
+}
+
+/// True if each queue is copied to the queue at the same position, and the brokers have no further ones.
+fn keeps_positions<'a>(copied: &BTreeMap<QueueId, &QueueId>, counts: impl Iterator<Item = (&'a str, u32)>) -> bool {
+    let queues = counts.flat_map(|(broker, count)| (0..count).map(move |queue| (broker, queue)));
+    copied.values().map(|target| (target.broker.as_str(), target.queue)).eq(queues)
 }
 
 /// Checks what each name server tells its clients.
@@ -86,4 +97,25 @@ fn has_queues(tables: &Tables, topic: &str, order: &str) -> bool {
 /// The names as text; none if there are none.
 fn some<T: ToString>(names: impl IntoIterator<Item = T>) -> Option<String> {
     Some(named(names)).filter(|text| !text.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_keep_their_queues_only_if_these_match_one_by_one() {
+        let queue = |(broker, queue): (&str, u32)| QueueId { broker: broker.to_owned(), queue };
+        let keeps = |targets: [(&str, u32); 2], counts: &[(&str, u32)]| {
+            let targets = targets.map(queue);
+            keeps_positions(
+                &[("a", 0), ("b", 0)].map(queue).into_iter().zip(&targets).collect(),
+                counts.iter().copied(),
+            )
+        };
+        assert!(keeps([("x", 0), ("x", 1)], &[("x", 2)]));
+        assert!(!keeps([("x", 0), ("x", 1)], &[("x", 3)]));
+        assert!(!keeps([("x", 0), ("x", 0)], &[("x", 1)]));
+        assert!(!keeps([("y", 0), ("x", 0)], &[("x", 1), ("y", 1)]));
+    }
 }
