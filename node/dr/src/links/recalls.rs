@@ -13,12 +13,12 @@ use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_rocketmq::{Client, Error, Recall};
+use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::StreamExt as _;
 use tokio::sync::watch;
 
 use crate::links::rounds;
 use crate::links::scope::{all_topics_at, brokers_at};
-use causeway_runtime::connections::{ClientPool, Purpose};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 

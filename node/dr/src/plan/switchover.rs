@@ -62,6 +62,8 @@ pub struct Findings {
     /// True if nothing is known to stay behind.
     pub is_whole: bool,
     has_followers: bool,
+    /// True if a consumer would only start at its next heartbeat: it pulls, or the link filters its copies.
+    has_slow_consumers: bool,
     /// Time to close and open the topics, and to copy what is left, in seconds; none if it is not known.
     work_seconds: Option<u64>,
 }
@@ -126,6 +128,10 @@ impl Findings {
                 || stays(ClientKind::Push)
                 || stays(ClientKind::Producer) && transactions != Some(0)),
             has_followers: clients.at(from).any(|client| client.follows == Some(true)),
+            has_slow_consumers: clients.at(from).any(|client| client.kind == ClientKind::Pull)
+                || streams
+                    .iter()
+                    .any(|stream| !link.options_for(&stream.committed.spec.source.topic, to).rules.select_everything()),
             work_seconds: behind.map(|behind| behind.saturating_add(standby.opens_within.saturating_mul(2)).as_secs()),
             delays,
             warnings,
@@ -135,7 +141,7 @@ impl Findings {
     fn cost(&self, route_seconds: u32) -> Option<FollowerCost> {
         let work = self.work_seconds.filter(|_| self.has_followers)?;
         let (waited, after) = (u64::from(route_seconds), |seconds: u64| seconds.saturating_add(work));
-        if waited == 0 {
+        if waited == 0 && self.reason_to_wait.is_none() && !self.has_slow_consumers {
             let FollowerCost { producer_pause_seconds: producers, consumer_pause_seconds: consumers, .. } = HANDED_OVER;
             return Some(FollowerCost {
                 producer_pause_seconds: after(producers),
@@ -143,8 +149,8 @@ impl Findings {
                 ..HANDED_OVER
             });
         }
-        // Draining lasts up to twice the time while producers have not noticed.
-        let producers = after(waited.max(waited.saturating_mul(2).min(ROUTE_INTERVAL)).saturating_add(STEPS_SECONDS));
+        // A producer may only notice at its next request for routes.
+        let producers = after(waited.max(ROUTE_INTERVAL).saturating_add(STEPS_SECONDS));
         // A consumer has to get the route, send a heartbeat, and rebalance.
         let consumers = producers.saturating_add(3 * ROUTE_INTERVAL);
         Some(FollowerCost { producer_pause_seconds: producers, consumer_pause_seconds: consumers, ..HANDED_OVER })
@@ -168,11 +174,10 @@ pub async fn plan(
             format!("link {} cannot be switched now: {why}", link.spec.name),
         ));
     }
-    let findings = Findings::of(context, asker, link).await?;
+    let mut findings = Findings::of(context, asker, link).await?;
     let open = bus_topics::at(view, from);
     let closed = view.selected_streams_from(link, from).filter(|stream| !open.contains(&stream.spec.source.topic));
     let mut effects = vec![format!("{} at {from} would stop taking messages", counted(closed.count(), "topic"))];
-    let mut reason = findings.reason_to_wait.clone();
     if !options.fenced.is_empty() {
         let fence = Fence { link: &link.spec.name, instance: from, users: &options.fenced };
         let (users, others) =
@@ -183,8 +188,11 @@ pub async fn plan(
             (!others.is_empty())
                 .then(|| format!("others could go on by the routes that they know, if they send there: {others}")),
         );
-        reason = reason.or(Some("a fence refuses producers before they are handed over".to_owned()));
+        findings
+            .reason_to_wait
+            .get_or_insert_with(|| "a fence refuses producers before they are handed over".to_owned());
     }
+    let reason = findings.reason_to_wait.clone();
     let route_seconds = options.route_seconds.unwrap_or(if reason.is_some() { USUAL_ROUTE_SECONDS } else { 0 });
     if route_seconds == 0 && reason.is_none() {
         effects.push(handed_over());
@@ -250,6 +258,24 @@ mod tests {
     use causeway_test_support::two_streams::{name, two_streams};
 
     use super::*;
+
+    #[test]
+    fn short_pauses_are_announced_only_if_every_client_is_handed_over() {
+        let pauses = |route_seconds, reason: Option<&str>, has_slow_consumers| {
+            let findings = Findings {
+                reason_to_wait: reason.map(str::to_owned),
+                delays: Vec::new(),
+                warnings: Vec::new(),
+                is_whole: true,
+                has_followers: true,
+                has_slow_consumers,
+                work_seconds: Some(1),
+            };
+            findings.cost(route_seconds).map(|cost| (cost.producer_pause_seconds, cost.consumer_pause_seconds)).unwrap()
+        };
+        assert_eq!([pauses(0, None, false), pauses(60, None, false)], [(6, 26), (76, 166)]);
+        assert_eq!([pauses(0, Some("Go"), false), pauses(0, None, true)], [(46, 136); 2]);
+    }
 
     #[test]
     fn a_dry_run_names_each_topic_that_is_not_copied_now() {
