@@ -92,6 +92,8 @@ pub struct FollowerCost {
     pub producer_pause_seconds: u64,
     /// Time by which a message reaches its consumer late.
     pub consumer_pause_seconds: u64,
+    /// Time by which a retry reaches its consumer late.
+    pub retry_pause_seconds: u64,
     /// A group may get the messages of this time again.
     pub repeated_seconds: u64,
 }

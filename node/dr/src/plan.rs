@@ -19,8 +19,8 @@ pub(crate) fn silent_brokers(view: &State, link: &Link, at: &Name, answering: &B
 
 fn announced(cost: FollowerCost) -> String {
     format!(
-        "clients that follow would pause up to {} s if they send and {} s if they consume, and could get the messages \
-         of {} s again",
-        cost.producer_pause_seconds, cost.consumer_pause_seconds, cost.repeated_seconds
+        "clients that follow would pause at worst {} s to send, {} s to consume and {} s to retry, and could get the \
+         messages of {} s again",
+        cost.producer_pause_seconds, cost.consumer_pause_seconds, cost.retry_pause_seconds, cost.repeated_seconds
     )
 }

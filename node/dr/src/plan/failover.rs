@@ -157,9 +157,11 @@ impl Findings {
         let proof = self.standby.0.as_ref().filter(|proof| proof.obstacles().is_empty() && !noticed.is_zero());
         let followers = proof.map(|proof| {
             let producers = (noticed + REQUEST_TIMEOUT + proof.opens_within).as_secs();
+            let consumers = producers + 3 * ROUTE_INTERVAL;
             FollowerCost {
                 producer_pause_seconds: producers,
-                consumer_pause_seconds: producers + 3 * ROUTE_INTERVAL,
+                consumer_pause_seconds: consumers,
+                retry_pause_seconds: consumers,
                 repeated_seconds: 2 * ROUTE_INTERVAL,
             }
         });

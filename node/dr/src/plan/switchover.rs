@@ -36,8 +36,15 @@ pub const USUAL_ROUTE_SECONDS: u32 = 60;
 const STEPS_SECONDS: u64 = 15;
 
 /// Cost of being handed over. The tests of the ledger hold an application against it.
-const HANDED_OVER: FollowerCost =
-    FollowerCost { producer_pause_seconds: 5, consumer_pause_seconds: 25, repeated_seconds: 60 };
+///
+/// Brokers refuse a consumer for 30 s if it rebalances during its heartbeat. A queue of retries can also be without a
+/// consumer until all members of the group have the new route.
+const HANDED_OVER: FollowerCost = FollowerCost {
+    producer_pause_seconds: 5,
+    consumer_pause_seconds: 35,
+    retry_pause_seconds: 65,
+    repeated_seconds: 60,
+};
 
 /// Readiness checks whose warnings matter to a switchover as they are.
 const SHARED_CHECKS: [&str; 5] = ["topics", "standby", "settings", "consumers", "clients"];
@@ -142,10 +149,10 @@ impl Findings {
         let work = self.work_seconds.filter(|_| self.has_followers)?;
         let (waited, after) = (u64::from(route_seconds), |seconds: u64| seconds.saturating_add(work));
         if waited == 0 && self.reason_to_wait.is_none() && !self.has_slow_consumers {
-            let FollowerCost { producer_pause_seconds: producers, consumer_pause_seconds: consumers, .. } = HANDED_OVER;
             return Some(FollowerCost {
-                producer_pause_seconds: after(producers),
-                consumer_pause_seconds: after(consumers),
+                producer_pause_seconds: after(HANDED_OVER.producer_pause_seconds),
+                consumer_pause_seconds: after(HANDED_OVER.consumer_pause_seconds),
+                retry_pause_seconds: after(HANDED_OVER.retry_pause_seconds),
                 ..HANDED_OVER
             });
         }
@@ -153,7 +160,12 @@ impl Findings {
         let producers = after(waited.max(ROUTE_INTERVAL).saturating_add(STEPS_SECONDS));
         // A consumer has to get the route, send a heartbeat, and rebalance.
         let consumers = producers.saturating_add(3 * ROUTE_INTERVAL);
-        Some(FollowerCost { producer_pause_seconds: producers, consumer_pause_seconds: consumers, ..HANDED_OVER })
+        Some(FollowerCost {
+            producer_pause_seconds: producers,
+            consumer_pause_seconds: consumers,
+            retry_pause_seconds: consumers,
+            ..HANDED_OVER
+        })
     }
 }
 
@@ -273,7 +285,7 @@ mod tests {
             };
             findings.cost(route_seconds).map(|cost| (cost.producer_pause_seconds, cost.consumer_pause_seconds)).unwrap()
         };
-        assert_eq!([pauses(0, None, false), pauses(60, None, false)], [(6, 26), (76, 166)]);
+        assert_eq!([pauses(0, None, false), pauses(60, None, false)], [(6, 36), (76, 166)]);
         assert_eq!([pauses(0, Some("Go"), false), pauses(0, None, true)], [(46, 136); 2]);
     }
 

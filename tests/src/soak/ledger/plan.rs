@@ -33,8 +33,9 @@ impl Ledger {
         let limit = |figure: &str| announced(plan, &format!("/followers/{figure}_seconds"));
         for group in &self.groups {
             let cost @ Cost { pause, delay, repeated, .. } = book.cost(group, time);
+            let late = limit(if *group == "retried" { "retry_pause" } else { "consumer_pause" });
             let is_kept = pause <= limit("producer_pause") + outage
-                && delay <= limit("consumer_pause") + outage + self.usual_delay(group)
+                && delay <= late + outage + self.usual_delay(group)
                 && repeated <= book.most_sent_within(group, limit("repeated"));
             assert!(is_kept, "{group}: {cost:?} exceeds {plan:#}");
         }
