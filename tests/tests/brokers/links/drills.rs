@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use causeway_tests::brokers::{Access, Cluster, Version};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
@@ -15,6 +16,9 @@ use serde_json::Value;
 use super::{GROUPS, LINK, STATUS_TIMEOUT, wait};
 
 const DRILL: &str = "/v1/links/dr/drill";
+
+/// A broker holds a pull for 15 s, and looks for expired ones every 5 s.
+const HELD: Duration = Duration::from_secs(22);
 
 /// Waits until the standby has the group's last offsets while its consumers are at `home`.
 fn wait_kept(fixture: &Fixture, home: &str) {
@@ -105,12 +109,14 @@ fn a_drill_receives_the_messages_of_the_real_group_and_leaves_nothing_behind() {
     let refused = fixture.node.command(&["link", "drill", "end", "dr"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("CWY-0123"), "{refused:?}");
     consumer.kill9();
+    let killed = Instant::now();
     wait(&fixture.node, DRILL, "the end of the consumer", |drill| drill["groups"][0]["consumers"] == 0);
     fixture.target.admin().create_topic("%DLQ%DRILL-billing", 1);
     assert_eq!(fixture.target.admin().traces(0, "DRILL-"), ["groups", "offsets", "topics"]);
     assert!(fixture.source.admin().traces(0, "DRILL-").is_empty(), "the source never heard of it");
     let printed = fixture.run(&["link", "drill", "end", "dr"]);
     assert!(printed.contains("%RETRY%DRILL-billing") && printed.contains("%DLQ%DRILL-billing"), "{printed}");
+    sleep(HELD.saturating_sub(killed.elapsed()));
     end_until_gone(&fixture);
 
     // A drill that runs during a switchover is listed afterwards, and its group is not copied.
