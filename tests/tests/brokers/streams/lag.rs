@@ -34,7 +34,7 @@ fn the_lag_is_true_or_unknown_while_nobody_reads_the_source() {
         java::send(&fixture.source.access(), SOURCE, &messages(from..from + 100));
     };
 
-    fixture.run(&["stream", "pause", "copies"]);
+    fixture.run(&["stream", "pause", "copies", "--wait"]);
     send(&fixture, ORDERS);
     wait_lag(&fixture, Some(100.0));
 
