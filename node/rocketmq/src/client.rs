@@ -12,26 +12,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use clock::BrokerClocks;
+use dispatch::Dispatched;
+use proxied::ProxiedConsumers;
+use pull::suggestions::Suggestions;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
+use self::batches::NewTopics;
+use self::broker::BrokerLimits;
+use crate::budget::RequestKind;
 use crate::directory::Directory;
 use crate::error::{Class, Error, cap, classify};
 use crate::route::{BrokerInfo, BrokerRoute, Queue, Route};
 use crate::session::{ExchangeOptions, Failure, Session};
 use crate::sessions::{Purpose, Sessions};
 use crate::settings::ClientSettings;
+use crate::shared_request::{ByBroker, SharedRequest};
 use crate::socket::SocketOptions;
 use crate::tls::Connector;
 use crate::wire::code::response::{GO_AWAY, SUCCESS};
 use crate::wire::frame::{Fields, Frame, Serialization};
 use crate::wire::json;
-use clock::BrokerClocks;
-use dispatch::DispatchRequests;
-use proxied::ProxiedConsumers;
-use pull::suggestions::Suggestions;
 
 pub(crate) mod access;
+mod batches;
 pub(crate) mod broker;
 pub(crate) mod clock;
 pub(crate) mod cold_reads;
@@ -42,13 +47,16 @@ pub(crate) mod following;
 pub(crate) mod group;
 mod identity;
 pub(crate) mod index;
+mod inventory;
 pub(crate) mod kind;
 mod name_servers;
+pub(crate) mod offset_table;
 mod offsets;
 pub(crate) mod probe;
 mod proxied;
 pub(crate) mod pull;
 pub(crate) mod rights;
+mod routes;
 pub(crate) mod send;
 mod time_search;
 pub(crate) mod topic;
@@ -73,7 +81,9 @@ pub(crate) struct Inner {
     /// Slaves that masters suggest for reading. Used only with `SlaveReads::ColdCatchUp`.
     pub(crate) suggestions: Suggestions,
     further_pages: Semaphore,
-    pub(crate) dispatch_requests: DispatchRequests,
+    dispatch_requests: ByBroker<SharedRequest<Result<Option<Dispatched>, Error>>>,
+    limit_requests: ByBroker<SharedRequest<Result<Option<BrokerLimits>, Error>>>,
+    new_topics: ByBroker<NewTopics>,
     pub(crate) clocks: BrokerClocks,
     pub(crate) proxied: ProxiedConsumers,
     /// Serves admin requests when the name servers of this client cannot.
@@ -103,7 +113,7 @@ impl Client {
             network: Arc::new(settings.network.clone()),
         });
         let directory = Directory::new(&settings.name_servers);
-        let (suggestions, dispatch_requests) = (Suggestions::default(), DispatchRequests::default());
+
         let clocks = BrokerClocks::default();
         let administration = match settings.administration.clone() {
             addresses if addresses.is_empty() => None,
@@ -116,9 +126,11 @@ impl Client {
             settings,
             directory,
             sessions,
-            suggestions,
+            suggestions: Suggestions::default(),
             further_pages: Semaphore::new(pull::backlog::PAGES_IN_FLIGHT),
-            dispatch_requests,
+            dispatch_requests: ByBroker::default(),
+            limit_requests: ByBroker::default(),
+            new_topics: ByBroker::default(),
             clocks,
             proxied: ProxiedConsumers::default(),
             administration,
@@ -137,56 +149,6 @@ impl Client {
     /// Client for admin requests, if they take another path to the brokers than messages.
     pub(crate) fn other_administration(&self) -> Option<&Self> {
         self.inner.administration.as_ref()
-    }
-
-    /// Route of a topic, cached for 30 s. An older route is still returned while a new one is fetched in the
-    /// background.
-    pub async fn route(&self, topic: &str) -> Result<Arc<Route>, Error> {
-        let Some(cached) = self.inner.directory.cached(topic) else { return self.refresh_route(topic).await };
-        if cached.refresh {
-            let (client, topic) = (self.clone(), topic.to_owned());
-            // Bounded: at most one per topic every five seconds, each limited by its request timeouts.
-            tokio::spawn(async move {
-                if let Err(error) = client.fetch_route(&topic).await {
-                    tracing::debug!(%topic, %error, "failed to refresh the route, still using the old one");
-                }
-            });
-        }
-        Ok(cached.route)
-    }
-
-    /// Fetches the route now, from all name servers.
-    pub async fn refresh_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
-        let fetched = self.fetch_route(topic).await;
-        if let Err(Error::TopicMissing { .. }) = &fetched {
-            self.inner.directory.forget(topic);
-        }
-        fetched
-    }
-
-    async fn fetch_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
-        let mut route = match self.combined_route(topic).await {
-            Err(error) if error.class() == Some(Class::TopicMissing) => {
-                return Err(Error::TopicMissing { topic: topic.to_owned() });
-            }
-            answered => answered?,
-        };
-        if route.has_ambiguous_masters()
-            && let Ok(brokers) = self.listed_brokers().await
-        {
-            route.resolve_masters(&brokers);
-        }
-        if let Some(cluster) = self.cluster()
-            && route.keep_cluster(&cluster)
-        {
-            return Err(Error::TopicMissing { topic: topic.to_owned() });
-        }
-        let (route, changed) = self.inner.directory.keep(route);
-        for address in changed {
-            tracing::info!(%topic, %address, "the master of a broker changed");
-            self.inner.sessions.retire(&address);
-        }
-        Ok(route)
     }
 
     /// Number of the connection that sends to this queue use; 0 if there is none. It changes with every new connection,
@@ -304,6 +266,12 @@ impl Client {
         mut request: Frame,
         timeout: Duration,
     ) -> Result<Frame, Error> {
+        let settings = &self.inner.settings;
+        let kind = RequestKind::of(request.code, settings.copies);
+        if kind == RequestKind::Admin {
+            settings.budget.wait(address, timeout).await?;
+        }
+        settings.budget.count(address, kind, 1);
         self.sign(&mut request);
         let options = ExchangeOptions {
             timeout,

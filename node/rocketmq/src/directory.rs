@@ -40,6 +40,8 @@ struct RouteEntry {
     route: Arc<Route>,
     /// Time of the next refresh.
     due: Instant,
+    /// A broker did not behave as the route says.
+    is_stale: bool,
 }
 
 struct BrokerEntry {
@@ -110,6 +112,22 @@ impl Directory {
         lock(&self.routes).get(topic).map(|cached| Arc::clone(&cached.route))
     }
 
+    /// Cached route, unless it is marked as stale, and the number of all cached routes.
+    pub(crate) fn undoubted(&self, topic: &str) -> Option<(Arc<Route>, usize)> {
+        let routes = lock(&self.routes);
+        routes.get(topic).filter(|cached| !cached.is_stale).map(|cached| (Arc::clone(&cached.route), routes.len()))
+    }
+
+    /// Lets a cached route count as fetched at this time.
+    pub(crate) fn confirm(&self, route: &Arc<Route>, at: Instant) {
+        if let Some(cached) = lock(&self.routes).get_mut(&route.topic)
+            && Arc::ptr_eq(&cached.route, route)
+            && !cached.is_stale
+        {
+            cached.due = cached.due.max(at + MAX_AGE);
+        }
+    }
+
     /// Caches a route. Returns addresses whose role as a master changed: connections to them must not be reused.
     pub(crate) fn keep(&self, route: Route) -> (Arc<Route>, Vec<Arc<str>>) {
         let route = Arc::new(route);
@@ -119,7 +137,7 @@ impl Directory {
         }
         let is_whole = route.brokers.iter().all(|entry| entry.broker.master.is_some());
         let due = Instant::now() + if is_whole { MAX_AGE } else { RETRY_AFTER };
-        routes.insert(Arc::clone(&route.topic), RouteEntry { route: Arc::clone(&route), due });
+        routes.insert(Arc::clone(&route.topic), RouteEntry { route: Arc::clone(&route), due, is_stale: false });
         drop(routes);
         // A route without a master may only reflect one topic's view of an acting master, so it does not override other
         // responses.
@@ -134,6 +152,7 @@ impl Directory {
     pub(crate) fn mark_stale(&self, topic: &str) {
         if let Some(cached) = lock(&self.routes).get_mut(topic) {
             let now = Instant::now();
+            cached.is_stale = true;
             if cached.due > now + RETRY_AFTER {
                 cached.due = now;
             }

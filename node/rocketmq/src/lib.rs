@@ -12,11 +12,13 @@
 //! crate must not depend on Causeway concepts: no stream, no checkpoint, no provenance.
 
 pub mod address;
+mod budget;
 mod client;
 mod credentials;
 pub mod dial;
 mod directory;
 pub mod error;
+mod inventory;
 mod known_brokers;
 pub mod network;
 pub mod outcome;
@@ -33,6 +35,7 @@ pub mod stub;
 pub mod tls;
 pub mod wire;
 
+pub use budget::{Budget, RequestKind, Requests};
 pub use client::Client;
 pub use client::access::{AccessEntry, AccessPolicy, BrokerUser, Password};
 pub use client::broker::{BrokerLimits, BrokerRuntime, BrokerSettings};
@@ -44,6 +47,7 @@ pub use client::following::{Recall, Recalls};
 pub use client::group::{CommittedOffset, ConsumedQueue, GroupUse};
 pub use client::index::UNIQUE_KEY;
 pub use client::kind::ServerKind;
+pub use client::offset_table::{OffsetChanges, OffsetTable};
 pub use client::probe::{PROBE_TOPIC, Probe};
 pub use client::pull::{Pull, PullRequest, Subscription};
 pub use client::rights::{Action, MissingRight, Resource, Right};
@@ -52,6 +56,7 @@ pub use client::topic::{BrokerTopic, TopicSettings, TopicTable};
 pub use client::transactions::OpenTransactions;
 pub use credentials::LiveCredentials;
 pub use error::{Class, Error};
+pub use inventory::SharedInventory;
 pub use known_brokers::{KnownBrokers, StoredMessage};
 pub use network::{AllowRule, Limiter, Limits, Login, Network, NetworkPath, Proxy, ProxyProtocol, Tally};
 pub use outcome::{Durability, Refusal, SendOutcome};

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use crate::error::Error;
 use crate::wire::frame::Frame;
 
-/// Maximum number of requests in flight per connection.
-pub(crate) const MAX_PENDING: usize = 4096;
+/// Maximum number of requests in flight per connection. Each queue holds a pull, so it is above any number of queues.
+const MAX_PENDING: usize = if cfg!(test) { 4096 } else { 1 << 22 };
 
 /// Result delivered to a waiting request.
 pub(crate) type Answer = Result<Frame, Error>;

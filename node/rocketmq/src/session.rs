@@ -19,9 +19,11 @@
 //! user timeout.
 
 mod pipeline;
+mod turns;
 
 use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -32,6 +34,7 @@ use tokio::sync::{Mutex, OnceCell, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use self::turns::Turns;
 use crate::error::Error;
 use crate::network::Held;
 use crate::pending::{Answer, Pending};
@@ -75,6 +78,7 @@ pub(crate) struct Failure {
 pub(crate) struct Session {
     pending: Arc<Pending>,
     writer: Mutex<Option<Writer>>,
+    turns: Turns,
     reader: AbortHandle,
     /// Time during which a network limit kept the connection from moving bytes.
     held: Held,
@@ -102,7 +106,7 @@ impl Session {
         let reader = tokio::spawn(receive(read, Arc::clone(&pending))).abort_handle();
         let writer = Mutex::new(Some(Writer { side: write, head: BytesMut::new(), partial_frame: false }));
         let (identity, opened, used) = (OnceCell::new(), Instant::now(), AtomicU64::new(0));
-        Ok(Self { pending, writer, reader, held, generation, identity, opened, used })
+        Ok(Self { pending, writer, turns: Turns::default(), reader, held, generation, identity, opened, used })
     }
 
     /// The number passed to [`Self::open`].
@@ -139,11 +143,14 @@ impl Session {
     pub(crate) async fn exchange(&self, mut request: Frame, options: ExchangeOptions<'_>) -> Result<Frame, Failure> {
         let millis = u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.used.store(millis, Ordering::Relaxed);
+        let _turn = self.turn(request.code, options.timeout).await.map_err(Failure::not_sent)?;
         let (opaque, answer) = self.pending.register().map_err(Failure::not_sent)?;
         request.opaque = opaque;
+        let code = request.code;
         let received_before = self.pending.received();
         let call = Call { session: self, opaque, stage: AtomicU8::new(QUEUED), close: options.close_if_abandoned };
-        match self.held.within(options.timeout, self.write_and_wait(&request, &options, &call, answer)).await {
+        let answered = pin!(self.write_and_wait(request, &options, &call, answer));
+        match self.held.within(options.timeout, answered).await {
             Ok(Ok(frame)) => {
                 call.stage.store(DONE, Ordering::Relaxed);
                 Ok(frame)
@@ -155,7 +162,7 @@ impl Session {
             Err(_) => {
                 let possibly_executed = call.stage.load(Ordering::Relaxed) == WRITTEN;
                 let address = self.pending.address().to_string();
-                let error = Error::Timeout { address, request: request.code.to_string(), after: options.timeout };
+                let error = Error::Timeout { address, request: code.to_string(), after: options.timeout };
                 if possibly_executed && self.pending.received() == received_before {
                     // Nothing at all arrived in the meantime: the connection itself may be broken.
                     self.close(error.clone());
@@ -167,12 +174,14 @@ impl Session {
 
     async fn write_and_wait(
         &self,
-        request: &Frame,
+        request: Frame,
         options: &ExchangeOptions<'_>,
         call: &Call<'_>,
         answer: oneshot::Receiver<Answer>,
     ) -> Result<Frame, Error> {
-        self.write(std::slice::from_ref(request), options, &call.stage).await?;
+        self.write(std::slice::from_ref(&request), options, &call.stage).await?;
+        // A pull may be held for long.
+        drop(request);
         answer.await.unwrap_or_else(|_| Err(self.pending.reason()))
     }
 

@@ -81,7 +81,8 @@ impl Sessions {
             Purpose::Send(_) => &self.send,
         };
         let generation = OPENED.fetch_add(1, Ordering::Relaxed).saturating_add(1);
-        match Session::open(Arc::clone(address), options, generation).await {
+        // Boxed, because every request contains this future.
+        match Box::pin(Session::open(Arc::clone(address), options, generation)).await {
             Ok(session) => {
                 let session = Arc::new(session);
                 *lock(&slot.live) = Some(Arc::clone(&session));

@@ -6,8 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::budget::Budget;
 use crate::credentials::LiveCredentials;
 use crate::error::Error;
+use crate::inventory::SharedInventory;
 use crate::known_brokers::KnownBrokers;
 use crate::network::{Network, is_host_and_port};
 use crate::tls::TlsSettings;
@@ -54,6 +56,11 @@ pub struct ClientSettings {
     /// Also sends to topics without write permission. Brokers accept such messages: the permission only hides the
     /// queues from producers, which reserves a topic for the replicator.
     pub sends_to_closed_topics: bool,
+    /// True for a client of partitions. Its requests for the ends of queues do not wait for the budget.
+    pub copies: bool,
+    pub budget: Arc<Budget>,
+    /// Clients that reach the same brokers in the same way may share it.
+    pub inventory: Arc<SharedInventory>,
 }
 
 /// Conditions for reading a slave instead of its master. A slave may lag or have diverged, so pulls report `from_slave`
@@ -89,6 +96,9 @@ impl ClientSettings {
             slave_reads: SlaveReads::default(),
             send_connections: 4,
             sends_to_closed_topics: false,
+            copies: false,
+            budget: Arc::default(),
+            inventory: Arc::default(),
         }
     }
 

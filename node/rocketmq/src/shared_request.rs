@@ -5,9 +5,27 @@
 //! shares it with all others that arrived in the meantime. So any number of concurrent callers wait for two requests at
 //! most.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// With more callers than this, the server gets a pause between two requests, in which further callers gather.
+const CROWD: u64 = 32;
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// One value for each broker that was asked for.
+#[derive(Default)]
+pub(crate) struct ByBroker<T>(std::sync::Mutex<HashMap<String, Arc<T>>>);
+
+impl<T: Default> ByBroker<T> {
+    pub(crate) fn of(&self, broker: &str) -> Arc<T> {
+        Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(broker.to_owned()).or_default())
+    }
+}
 
 /// Shares the results of one kind of request.
 pub(crate) struct SharedRequest<T> {
@@ -19,6 +37,8 @@ pub(crate) struct SharedRequest<T> {
 struct Latest<T> {
     /// Number of callers when the request was started. The result is valid for all of them.
     valid_for: u64,
+    /// End of the pause after it.
+    pause_ends: Option<Instant>,
     answer: T,
 }
 
@@ -31,15 +51,20 @@ impl<T> Default for SharedRequest<T> {
 impl<T: Clone> SharedRequest<T> {
     /// Returns the result of a request that starts after this call. May be cancelled at any time: the next caller then
     /// starts the request.
-    pub(crate) async fn get(&self, request: impl Future<Output = T>) -> T {
+    pub(crate) async fn get<F: Future<Output = T>>(&self, request: impl FnOnce() -> F) -> T {
         let number = self.callers.fetch_add(1, Ordering::SeqCst);
         let mut latest = self.latest.lock().await;
         if let Some(latest) = latest.as_ref().filter(|latest| number < latest.valid_for) {
             return latest.answer.clone();
         }
+        if let Some(end) = latest.as_ref().and_then(|latest| latest.pause_ends) {
+            sleep_until(end).await;
+        }
         let valid_for = self.callers.load(Ordering::SeqCst);
-        let answer = request.await;
-        *latest = Some(Latest { valid_for, answer: answer.clone() });
+        // Boxed, so that thousands of callers that only wait need no room for it.
+        let answer = Box::pin(request()).await;
+        let pause_ends = (valid_for.saturating_sub(number) > CROWD).then(|| Instant::now() + PAUSE);
+        *latest = Some(Latest { valid_for, pause_ends, answer: answer.clone() });
         answer
     }
 }
@@ -64,7 +89,7 @@ mod tests {
             sleep(TIME).await;
             put
         };
-        look.get(request).await
+        look.get(|| request).await
     }
 
     #[tokio::test(start_paused = true)]

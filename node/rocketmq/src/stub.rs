@@ -79,8 +79,8 @@ pub struct Stub {
 pub(crate) struct Shared {
     pub(crate) options: StubOptions,
     pub(crate) store: Mutex<Store>,
-    /// Notified whenever a message was stored.
-    pub(crate) stored: Notify,
+    /// Notified whenever a message was stored, by topic and queue.
+    stored: Mutex<HashMap<(String, usize), Arc<Notify>>>,
     faults: Mutex<HashMap<i32, VecDeque<Fault>>>,
     accepted: AtomicU64,
     requests: Mutex<HashMap<i32, u64>>,
@@ -98,7 +98,7 @@ impl Stub {
         let shared = Arc::new(Shared {
             options,
             store: Mutex::new(Store::new(address)),
-            stored: Notify::new(),
+            stored: Mutex::default(),
             faults: Mutex::default(),
             accepted: AtomicU64::new(0),
             requests: Mutex::default(),
@@ -120,7 +120,7 @@ impl Stub {
 
     /// Wakes long polls after the store was changed directly.
     pub fn wake(&self) {
-        self.shared.stored.notify_waiters();
+        lock(&self.shared.stored).values().for_each(|stored| stored.notify_waiters());
     }
 
     /// Applies a fault to the next request with this code. Several faults queue up.
@@ -138,6 +138,11 @@ impl Stub {
         self.shared.accepted.load(Ordering::Relaxed)
     }
 
+    /// Numbers of complete requests, by code.
+    pub fn all_requests(&self) -> HashMap<i32, u64> {
+        lock(&self.shared.requests).clone()
+    }
+
     /// Number of complete requests received with this code.
     pub fn requests(&self, code: i32) -> u64 {
         lock(&self.shared.requests).get(&code).copied().unwrap_or(0)
@@ -145,6 +150,10 @@ impl Stub {
 }
 
 impl Shared {
+    pub(crate) fn stored(&self, (topic, queue): (&str, usize)) -> Arc<Notify> {
+        Arc::clone(lock(&self.stored).entry((topic.to_owned(), queue)).or_default())
+    }
+
     pub(crate) fn next_fault(&self, code: i32) -> Option<Fault> {
         let count = &mut *lock(&self.requests);
         let count = count.entry(code).or_default();

@@ -1,6 +1,7 @@
 //! Broker tier: tests on Apache's brokers, which need a JDK and Maven. `tests/run brokers` runs them.
 
 mod bad_input;
+mod batches;
 mod buses;
 mod conformance;
 mod crashes;

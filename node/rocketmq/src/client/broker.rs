@@ -216,7 +216,12 @@ impl Client {
     }
 
     /// Configuration of a broker's master; `None` if the broker refuses the request.
+    /// Concurrent callers share a response.
     pub async fn broker_limits(&self, broker: &str) -> Result<Option<BrokerLimits>, Error> {
+        self.inner.limit_requests.of(broker).get(|| self.fetch_limits(broker)).await
+    }
+
+    async fn fetch_limits(&self, broker: &str) -> Result<Option<BrokerLimits>, Error> {
         let asked = self.ask_master_named(broker, request::GET_BROKER_CONFIG, Fields::new()).await;
         Ok(if_supported(asked)?
             .map(|(_, answer)| BrokerLimits::from_properties(&String::from_utf8_lossy(&answer.body))))

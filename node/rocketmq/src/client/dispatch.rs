@@ -9,15 +9,12 @@
 //! Brokers build this table one request at a time, in a few to some hundred milliseconds. Concurrent callers of the
 //! same broker share a response. Otherwise a node that takes over many partitions would wait once for each.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use super::Client;
 use crate::error::Error;
-use crate::shared_request::SharedRequest;
 
 /// Timeout of the table. A starved broker needs half a minute, and a retry would only take another of its threads.
 const SLOW_TABLE: Duration = Duration::from_secs(60);
@@ -38,24 +35,6 @@ pub struct Dispatched {
     pub deferred: bool,
 }
 
-/// Shared requests per broker. There is one entry for each broker that was asked for.
-#[derive(Default)]
-pub(crate) struct DispatchRequests {
-    brokers: Mutex<HashMap<String, Arc<SharedRequest<Answer>>>>,
-}
-
-type Answer = Result<Option<Dispatched>, Error>;
-
-impl DispatchRequests {
-    fn of(&self, broker: &str) -> Arc<SharedRequest<Answer>> {
-        let mut brokers = self.brokers.lock().unwrap_or_else(PoisonError::into_inner);
-        match brokers.get(broker) {
-            Some(shared) => Arc::clone(shared),
-            None => Arc::clone(brokers.entry(broker.to_owned()).or_default()),
-        }
-    }
-}
-
 /// Numbers of the runtime table. A broker reads them one after the other: the end of its log, the dispatch lag, the
 /// unflushed bytes (`AdminBrokerProcessor.prepareRuntimeInfo` of 4.9.4, 4.9.7, 5.2.0, 5.3.3 and 5.5.0). So the first
 /// two combined are never ahead. If only flushed data is visible, the third may miss what was flushed after the second
@@ -69,7 +48,7 @@ struct Table {
 impl Client {
     /// Dispatch progress of a broker's master; `None` if the broker refuses the request.
     pub async fn dispatched(&self, broker: &str) -> Result<Option<Dispatched>, Error> {
-        self.inner.dispatch_requests.of(broker).get(self.fetch_dispatch(broker)).await
+        self.inner.dispatch_requests.of(broker).get(|| self.fetch_dispatch(broker)).await
     }
 
     async fn fetch_dispatch(&self, broker: &str) -> Result<Option<Dispatched>, Error> {

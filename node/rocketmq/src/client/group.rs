@@ -11,6 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
+use super::offset_table::OffsetTable;
 use super::topic::TopicSettings;
 use super::{Client, body_json, field, queue_fields};
 use crate::error::{Class, Error};
@@ -20,9 +21,6 @@ use crate::wire::frame::{Fields, Frame};
 
 /// Prefix of the topic for a group's retries.
 pub(crate) const RETRY_TOPIC: &str = "%RETRY%";
-
-/// Separates topic and group in a broker's offset table. Neither name can contain it.
-const TOPIC_AND_GROUP: char = '@';
 
 /// Group settings that are specific to one broker.
 const SETTINGS_OF_A_BROKER: [&str; 2] = ["brokerId", "whichBrokerWhenConsumeSlowly"];
@@ -97,19 +95,8 @@ impl Client {
 
     /// All offsets that groups committed at a broker, in no order. Needs admin rights.
     pub async fn committed_offsets(&self, broker: &str) -> Result<Vec<CommittedOffset>, Error> {
-        let (master, answer) = self.ask_master_named(broker, request::GET_ALL_CONSUMER_OFFSET, Fields::new()).await?;
-        let all = body_json(&master, &answer)?;
-        let malformed = || Error::malformed(&master, "group offsets");
-        let table = all.get("offsetTable").and_then(Value::as_object).ok_or_else(malformed)?;
-        let mut offsets = Vec::new();
-        for (key, queues) in table {
-            let (topic, group) = key.split_once(TOPIC_AND_GROUP).ok_or_else(malformed)?;
-            for (queue, offset) in queues.as_object().ok_or_else(malformed)? {
-                let (queue, offset) = queue.parse().ok().zip(offset.as_i64()).ok_or_else(malformed)?;
-                offsets.push(CommittedOffset { group: group.to_owned(), topic: topic.to_owned(), queue, offset });
-            }
-        }
-        Ok(offsets)
+        let mut table = OffsetTable::default();
+        Ok(self.refresh_offsets(broker, &mut table).await?.written)
     }
 
     /// True if consumers of a group are connected to a broker, or to any proxy in cluster mode.
@@ -167,14 +154,7 @@ impl Client {
     /// Creates a group at a broker with the settings that it has at another broker, without attributes that this one
     /// refuses.
     pub async fn create_group(&self, broker: &str, mut settings: Value) -> Result<(), Error> {
-        if let Some(settings) = settings.as_object_mut() {
-            settings.retain(|name, _| !SETTINGS_OF_A_BROKER.contains(&name.as_str()));
-            // As with topics, a plus sign adds an attribute.
-            if let Some(attributes) = settings.get_mut("attributes").and_then(Value::as_object_mut) {
-                let named = std::mem::take(attributes).into_iter();
-                attributes.extend(named.map(|(name, value)| (format!("+{name}"), value)));
-            }
-        }
+        for_another_broker(&mut settings);
         while let Err(error) = self.put_group(broker, &settings).await {
             let Some(given_up) = give_up_attributes(&mut settings, &error) else { return Err(error) };
             let group = settings.get("groupName").and_then(Value::as_str).unwrap_or_default();
@@ -221,7 +201,7 @@ impl Client {
             Some(present) => present.with_at_least(queues),
             None => TopicSettings::with_queues(queues),
         };
-        self.create_topic_on(broker, &topic, &wanted).await
+        self.create_topic_with_others(broker, &topic, &wanted).await
     }
 
     /// Sets the committed offset of a group in one queue. Group and topic must exist.
@@ -271,6 +251,18 @@ fn consumed_queues(body: &Value) -> Option<Vec<ConsumedQueue>> {
         })
     });
     queues.collect()
+}
+
+/// Turns the settings of a group at one broker into a request for another one.
+pub(super) fn for_another_broker(settings: &mut Value) {
+    if let Some(settings) = settings.as_object_mut() {
+        settings.retain(|name, _| !SETTINGS_OF_A_BROKER.contains(&name.as_str()));
+        // As with topics, a plus sign adds an attribute.
+        if let Some(attributes) = settings.get_mut("attributes").and_then(Value::as_object_mut) {
+            let named = std::mem::take(attributes).into_iter();
+            attributes.extend(named.map(|(name, value)| (format!("+{name}"), value)));
+        }
+    }
 }
 
 #[cfg(test)]

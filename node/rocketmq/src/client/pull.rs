@@ -244,7 +244,7 @@ impl Client {
         let Some(master) = &entry.broker.master else {
             let missing = Error::BrokerMissing { broker: queue.broker.to_string(), role: "master" };
             let Some(slaves) = slaves else { return Err(missing) };
-            return self.pull_from_slaves(asked, request, slaves.values()).await.unwrap_or(Err(missing));
+            return Box::pin(self.pull_from_slaves(asked, request, slaves.values())).await.unwrap_or(Err(missing));
         };
         let Some(slaves) = slaves else { return self.pull_from(asked, request, master, false).await };
         if policy == SlaveReads::ColdCatchUp
@@ -277,7 +277,7 @@ impl Client {
             tracing::warn!(broker = %queue.broker, %master, "master unreachable, reading a slave");
             self.inner.directory.avoid_master(&queue.broker);
         }
-        let slave_failure = match self.pull_from_slaves(asked, request, slaves.values()).await {
+        let slave_failure = match Box::pin(self.pull_from_slaves(asked, request, slaves.values())).await {
             Some(Ok(answer)) => return Ok(answer),
             Some(Err(error)) => Some(error),
             None => None,

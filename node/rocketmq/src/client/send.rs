@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use super::Client;
 use super::group::RETRY_TOPIC;
+use crate::budget::RequestKind;
 use crate::error::Error;
 use crate::outcome::{Refusal, SendOutcome, classify_response};
 use crate::route::Queue;
@@ -147,6 +148,7 @@ impl Client {
             permit: message.permit.as_deref(),
             close_if_abandoned: true,
         };
+        self.inner.settings.budget.count(&address, RequestKind::Send, 1);
         match session.exchange(request, options).await {
             Ok(reply) => {
                 let outcome = match (classify_response(&address, &reply), self.expired(&address, &reply)) {

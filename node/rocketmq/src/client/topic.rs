@@ -17,6 +17,7 @@ use crate::error::{Class, Error};
 use crate::route::{BrokerInfo, Permission, topics_from_json};
 use crate::wire::code::request;
 use crate::wire::frame::{Fields, Frame};
+use crate::wire::json;
 
 /// Required by the request but not used by the broker.
 const AUTO_CREATE_KEY: &str = "TBW102";
@@ -25,7 +26,7 @@ const AUTO_CREATE_KEY: &str = "TBW102";
 const GROUP_TOPICS: [&str; 2] = ["%RETRY%", "%DLQ%"];
 
 /// Timeout for changing one topic at a slave. It is short, because a failover waits for it.
-const SLAVE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const SLAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum number of topics that are read one by one.
 const SINGLE_READS: usize = 4;
@@ -87,7 +88,7 @@ impl TopicSettings {
     }
 
     /// The change that shows or hides the queues to producers. It names no attributes, like [`Self::with_at_least`].
-    fn with_writable(self, writable: bool) -> Self {
+    pub(super) fn with_writable(self, writable: bool) -> Self {
         Self { permission: self.permission.writable(writable), attributes: BTreeMap::new(), ..self }
     }
 
@@ -174,7 +175,7 @@ impl Client {
     /// the call is safe.
     pub async fn create_topic(&self, topic: &str, settings: &TopicSettings) -> Result<(), Error> {
         for (broker, _) in self.masters().await? {
-            self.create_topic_on(&broker, topic, settings).await?;
+            self.create_topic_with_others(&broker, topic, settings).await?;
         }
         Ok(())
     }
@@ -208,7 +209,7 @@ impl Client {
 
     /// Slaves copy the topics of their master only every 10 to 60 seconds. One that is elected before that would undo
     /// the change, for good. A slave is given up at its first failure; those of 4.x take no changes.
-    async fn set_writable_on_slaves(
+    pub(super) async fn set_writable_on_slaves(
         &self,
         broker: &str,
         topics: &[String],
@@ -336,7 +337,7 @@ impl Client {
     }
 
     /// Reads the settings of one topic. Brokers of 4.x do not support this request.
-    async fn settings_alone(&self, master: &Arc<str>, topic: &str) -> Result<Option<TopicSettings>, Error> {
+    pub(super) async fn settings_alone(&self, master: &Arc<str>, topic: &str) -> Result<Option<TopicSettings>, Error> {
         let fields: Fields = [("topic", topic)].into_iter().collect();
         match self.ask_success(master, request::GET_TOPIC_CONFIG, fields).await {
             Ok(answer) => {
@@ -349,19 +350,38 @@ impl Client {
     }
 
     /// Reads the full table. Brokers return it in parts only on request.
-    async fn table_of(&self, master: &Arc<str>, is_wanted: impl Fn(&str) -> bool) -> Result<TopicTable, Error> {
+    pub(super) async fn table_of(
+        &self,
+        master: &Arc<str>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<TopicTable, Error> {
         let answer = self.ask_success(master, request::GET_ALL_TOPIC_CONFIG, Fields::new()).await?;
-        let table = table_from_json(&body_json(master, &answer)?, is_wanted);
+        let table = table_from_json(&answer.body, is_wanted);
         table.ok_or_else(|| Error::malformed(master, "topic settings"))
     }
 }
 
-fn table_from_json(answer: &Value, is_wanted: impl Fn(&str) -> bool) -> Option<TopicTable> {
-    let entries = answer.get("topicConfigTable")?.as_object()?;
-    let wanted = entries.iter().filter(|(topic, _)| is_wanted(topic));
-    let topics = wanted.map(|(topic, entry)| Some((topic.clone(), TopicSettings::from_json(entry)?)));
-    let knows_attributes = entries.values().any(|entry| entry.get("attributes").is_some());
-    Some(TopicTable { topics: topics.collect::<Option<_>>()?, knows_attributes })
+/// Parses topic by topic, because a tree of the whole table takes ten times its size.
+pub(super) fn table_from_json(text: &[u8], is_wanted: impl Fn(&str) -> bool) -> Option<TopicTable> {
+    let mut table = None;
+    let read = json::read_object(text, |name, parser| {
+        if name != "topicConfigTable" {
+            return parser.pass();
+        }
+        let TopicTable { topics, knows_attributes } = table.insert(TopicTable::default());
+        parser.members(&mut |topic, parser| {
+            if *knows_attributes && !is_wanted(topic) {
+                return parser.pass();
+            }
+            let entry = parser.any()?;
+            *knows_attributes |= entry.get("attributes").is_some();
+            if is_wanted(topic) {
+                topics.insert(topic.to_owned(), TopicSettings::from_json(&entry).ok_or_else(|| parser.malformed())?);
+            }
+            Ok(())
+        })
+    });
+    read.ok().and(table)
 }
 
 #[cfg(test)]
@@ -406,14 +426,14 @@ mod tests {
     fn brokers_before_5_know_no_attributes() {
         let table = |topic: Value| {
             let answer = json!({"topicConfigTable": {"t": topic, "other": 1}, "dataVersion": {}});
-            table_from_json(&answer, |topic| topic == "t").unwrap()
+            table_from_json(answer.to_string().as_bytes(), |topic| topic == "t").unwrap()
         };
         let old = json!({"topicName": "t", "readQueueNums": 8, "writeQueueNums": 4, "perm": 6, "order": false});
         let mut new = old.clone();
         new["attributes"] = json!({});
         assert_eq!([table(old).knows_attributes, table(new.clone()).knows_attributes], [false, true]);
         assert_eq!(table(new).topics["t"].write_queues, 4);
-        assert_eq!(table_from_json(&json!({"topicConfigTable": {"t": 1}}), |_| true), None);
+        assert_eq!(table_from_json(br#"{"topicConfigTable": {"t": 1}}"#, |_| true), None);
     }
 
     #[test]

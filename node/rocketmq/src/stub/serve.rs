@@ -14,6 +14,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::store::named_queue;
 use super::{Fault, Shared, lock};
 use crate::wire::code::request::PULL_MESSAGE;
 use crate::wire::code::response::{NO_PERMISSION, PULL_NOT_FOUND, SYSTEM_BUSY};
@@ -177,7 +178,7 @@ fn execute(shared: &Shared, request: &Frame, peer: SocketAddr) -> Frame {
         answer.fields.push("TRACE_ON", false);
     }
     if stored {
-        shared.stored.notify_waiters();
+        shared.stored(named_queue(request, "b", "e")).notify_waiters();
     }
     answer
 }
@@ -192,8 +193,9 @@ fn held_until(request: &Frame, answer: &Frame) -> Option<Instant> {
 }
 
 async fn long_poll(shared: &Shared, request: &Frame, peer: SocketAddr, deadline: Instant) -> Frame {
+    let queue = shared.stored(named_queue(request, "topic", "queueId"));
     loop {
-        let mut stored = pin!(shared.stored.notified());
+        let mut stored = pin!(queue.notified());
         stored.as_mut().enable();
         let answer = execute(shared, request, peer);
         if answer.code != PULL_NOT_FOUND || timeout_at(deadline, stored).await.is_err() {

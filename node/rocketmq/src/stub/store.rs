@@ -1,11 +1,13 @@
 //! Topics, queues, routes and group offsets of a stub, and its responses.
 
+mod tables;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::serve::answer_to;
 use crate::wire::batch;
@@ -48,7 +50,9 @@ pub struct Store {
     /// Searches by time like brokers before 5.1.1.
     pub searches_loosely: bool,
     topics: BTreeMap<String, Topic>,
-    group_offsets: HashMap<(String, String, usize), i64>,
+    groups: Map<String, Value>,
+    /// By `topic@group` and queue.
+    group_offsets: BTreeMap<String, BTreeMap<usize, i64>>,
     physical: i64,
 }
 
@@ -104,7 +108,8 @@ impl Store {
             configuration: String::new(),
             searches_loosely: false,
             topics: BTreeMap::new(),
-            group_offsets: HashMap::new(),
+            groups: Map::new(),
+            group_offsets: BTreeMap::new(),
             physical: 0,
         }
     }
@@ -211,7 +216,7 @@ impl Store {
                 );
                 Frame { body: text.into(), ..answer_to(asked, response::SUCCESS, None) }
             }
-            _ => unsupported(asked),
+            _ => self.tables(asked),
         };
         (answer, stored)
     }
@@ -367,48 +372,6 @@ impl Store {
         Frame { fields, ..answer_to(asked, response::SUCCESS, None) }
     }
 
-    fn group(&mut self, asked: &Frame) -> Frame {
-        let (topic, queue) = named_queue(asked, "topic", "queueId");
-        let group = asked.fields.get("consumerGroup").unwrap_or_default();
-        let key = (group.to_owned(), topic.to_owned(), queue);
-        if asked.code == request::UPDATE_CONSUMER_OFFSET {
-            if asked.fields.get("queueId").is_none() {
-                let remark = format!("QueueId is null, topic is {topic}");
-                return answer_to(asked, response::INVALID_PARAMETER, Some(remark));
-            }
-            self.group_offsets.insert(key, asked.fields.parse("commitOffset").unwrap_or(0));
-            return answer_to(asked, response::SUCCESS, None);
-        }
-        let mut fields = Fields::new();
-        match self.group_offsets.get(&key) {
-            Some(offset) => fields.push("offset", offset),
-            None => return answer_to(asked, response::QUERY_NOT_FOUND, Some("Not found".to_owned())),
-        }
-        Frame { fields, ..answer_to(asked, response::SUCCESS, None) }
-    }
-
-    fn create(&mut self, asked: &Frame) -> Frame {
-        let topic = asked.fields.get("topic").unwrap_or_default().to_owned();
-        if asked.fields.get("topicFilterType").is_none() {
-            return answer_to(asked, response::SYSTEM_ERROR, Some("topicFilterType = [null] value invalid".to_owned()));
-        }
-        let signs = ['+', '-'];
-        let mut changes = asked.fields.get("attributes").unwrap_or_default().split(',').filter(|text| !text.is_empty());
-        if let Some(change) = changes.find(|change| !change.starts_with(signs)) {
-            let remark = format!("delete attribute format is wrong: {change}");
-            return answer_to(asked, response::SYSTEM_ERROR, Some(remark));
-        }
-        let queues: usize = asked.fields.parse("readQueueNums").unwrap_or(0);
-        let permission = asked.fields.parse("perm").unwrap_or(6);
-        let pairs = asked.fields.get("attributes").unwrap_or_default().split(',');
-        let attributes = pairs.filter_map(|pair| pair.strip_prefix('+')?.split_once('='));
-        let attributes = attributes.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let known = self.topics.entry(topic).or_insert_with(|| Topic { queues: Vec::new(), attributes, permission });
-        known.permission = permission;
-        known.queues.resize_with(queues, Log::default);
-        answer_to(asked, response::SUCCESS, None)
-    }
-
     /// Removes the queues of one cluster from a route response, or the whole response if no cluster is named.
     fn forget(&mut self, asked: &Frame) -> Frame {
         let topic = asked.fields.get("topic").unwrap_or_default();
@@ -427,17 +390,6 @@ impl Store {
             self.routes.remove(topic);
         }
         answer_to(asked, response::SUCCESS, None)
-    }
-
-    fn settings(&self, asked: &Frame) -> Frame {
-        let topic = asked.fields.get("topic").unwrap_or_default();
-        let Some(known) = self.topics.get(topic) else { return missing(asked, topic) };
-        let (read, write) = self.counts_of(topic, known);
-        with_json(
-            asked,
-            &json!({"topicName": topic, "readQueueNums": read, "writeQueueNums": write, "perm": known.permission,
-                "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": false, "attributes": known.attributes}),
-        )
     }
 
     fn now(&self) -> i64 {
@@ -466,7 +418,7 @@ struct Incoming<'a> {
     reconsume_times: i32,
 }
 
-fn named_queue<'a>(asked: &'a Frame, topic: &'static str, queue: &'static str) -> (&'a str, usize) {
+pub(super) fn named_queue<'a>(asked: &'a Frame, topic: &'static str, queue: &'static str) -> (&'a str, usize) {
     (asked.fields.get(topic).unwrap_or_default(), asked.fields.parse(queue).unwrap_or(usize::MAX))
 }
 

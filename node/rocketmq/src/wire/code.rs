@@ -14,6 +14,11 @@ pub mod request {
     pub const UPDATE_CONSUMER_OFFSET: i32 = RequestCode::UpdateConsumerOffset.to_i32();
     /// Creates or changes a topic on one broker.
     pub const UPDATE_AND_CREATE_TOPIC: i32 = RequestCode::UpdateAndCreateTopic.to_i32();
+    /// Creates or changes several topics on one broker.
+    pub const UPDATE_AND_CREATE_TOPIC_LIST: i32 = RequestCode::UpdateAndCreateTopicList.to_i32();
+    /// Creates or changes several groups on one broker.
+    pub const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: i32 =
+        RequestCode::UpdateAndCreateSubscriptionGroupList.to_i32();
     /// Settings of all topics of a broker.
     pub const GET_ALL_TOPIC_CONFIG: i32 = RequestCode::GetAllTopicConfig.to_i32();
     /// Configuration of a broker.
@@ -127,6 +132,8 @@ pub mod request {
         DELETE_TOPIC_IN_NAMESRV,
         GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
         GET_TOPICS_BY_CLUSTER,
+        UPDATE_AND_CREATE_TOPIC_LIST,
+        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
         SEND_MESSAGE_V2,
         SEND_BATCH_MESSAGE,
         GET_TOPIC_CONFIG,
@@ -233,6 +240,8 @@ mod tests {
             (request::DELETE_TOPIC_IN_BROKER, 215),
             (request::DELETE_TOPIC_IN_NAMESRV, 216),
             (request::GET_TOPICS_BY_CLUSTER, 224),
+            (request::UPDATE_AND_CREATE_TOPIC_LIST, 18),
+            (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, 225),
             (request::SEND_MESSAGE_V2, 310),
             (request::SEND_BATCH_MESSAGE, 320),
             (request::GET_TOPIC_CONFIG, 351),

@@ -46,7 +46,7 @@ pub fn parse(text: &[u8]) -> Result<Value, Error> {
 ///
 /// # Errors
 /// Any [`Error`], including one that `each` returns.
-pub(super) fn read_object<'a>(
+pub(crate) fn read_object<'a>(
     text: &'a [u8],
     mut each: impl FnMut(&str, &mut Parser<'a>) -> Result<(), Error>,
 ) -> Result<(), Error> {
@@ -77,7 +77,7 @@ pub(super) fn write_string(text: &str, out: &mut BytesMut) {
 }
 
 /// Position in the parsed text.
-pub(super) struct Parser<'a> {
+pub(crate) struct Parser<'a> {
     text: &'a [u8],
     position: usize,
     values: usize,
@@ -88,7 +88,7 @@ pub(super) struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     /// Parses an object; `each` parses every value.
-    pub(super) fn members(&mut self, each: &mut dyn FnMut(&str, &mut Self) -> Result<(), Error>) -> Result<(), Error> {
+    pub(crate) fn members(&mut self, each: &mut dyn FnMut(&str, &mut Self) -> Result<(), Error>) -> Result<(), Error> {
         if !self.skip(b'{') {
             return Err(self.malformed());
         }
@@ -115,7 +115,7 @@ impl<'a> Parser<'a> {
         Ok((!value.is_null()).then(|| Cow::Owned(value.to_string())))
     }
 
-    pub(super) fn any(&mut self) -> Result<Value, Error> {
+    pub(crate) fn any(&mut self) -> Result<Value, Error> {
         self.value(1)
     }
 
@@ -125,7 +125,48 @@ impl<'a> Parser<'a> {
         self.peek() == Some(b'{')
     }
 
-    fn malformed(&self) -> Error {
+    /// Passes over a value. Of an object it checks only that its strings and braces end.
+    pub(crate) fn pass(&mut self) -> Result<(), Error> {
+        if !self.is_at_object() {
+            return self.any().map(drop);
+        }
+        let mut depth = 0_usize;
+        loop {
+            self.run(|byte| !matches!(byte, b'{' | b'}' | b'"' | b'\''));
+            if self.skip(b'{') {
+                depth = depth.saturating_add(1);
+            } else if self.skip(b'}') {
+                depth = depth.saturating_sub(1);
+            } else {
+                self.string()?;
+            }
+            if depth == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Skips `known`, the text of a whole object, if it comes next.
+    pub(crate) fn skip_object(&mut self, known: &[u8]) -> bool {
+        let is_next = self.is_at_object() && self.text.get(self.position..).is_some_and(|rest| rest.starts_with(known));
+        if is_next {
+            self.advance(known.len());
+        }
+        is_next
+    }
+
+    /// Parses an object like [`Self::members`], and returns its text.
+    pub(crate) fn object_text(
+        &mut self,
+        each: &mut dyn FnMut(&str, &mut Self) -> Result<(), Error>,
+    ) -> Result<&'a [u8], Error> {
+        self.skip_space();
+        let start = self.position;
+        self.members(each)?;
+        Ok(self.text.get(start..self.position).unwrap_or_default())
+    }
+
+    pub(crate) fn malformed(&self) -> Error {
         Error::Malformed(self.position)
     }
 

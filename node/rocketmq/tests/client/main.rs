@@ -4,6 +4,7 @@
 mod admin;
 mod backlog;
 mod credentials;
+mod crowds;
 mod disagreement;
 mod identity;
 mod permits;

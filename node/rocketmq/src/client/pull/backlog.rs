@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Pull, PullRequest, answer};
+use crate::budget::RequestKind;
 use crate::client::Client;
 use crate::error::Error;
 use crate::route::Queue;
@@ -74,6 +75,7 @@ impl Client {
             self.sign(&mut frame);
             frame
         };
+        self.inner.settings.budget.count(master, RequestKind::Pull, pages.len());
         let requests = pages.iter().map(encode).collect();
         let Some(frames) = session.exchange_all(requests, timeout).await else {
             tracing::debug!(%master, topic = %queue.topic, ?timeout, "further pages were not answered");
