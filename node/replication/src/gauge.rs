@@ -2,12 +2,13 @@
 //! snapshot. Unknown values are `None`, never zero.
 
 mod answers;
+mod changes;
 mod ends;
 mod rests;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
@@ -17,8 +18,10 @@ use causeway_core::verified::Verified;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-pub use crate::gauge::answers::ON_ITS_WAY;
 use crate::gauge::answers::SourceAnswers;
+
+pub use crate::gauge::answers::ON_ITS_WAY;
+pub use crate::gauge::changes::GaugeChanges;
 pub use crate::gauge::rests::{RestFigures, RestReason, Rests};
 
 /// Path by which a source is read.
@@ -47,6 +50,8 @@ const PATH_DIRECT: u64 = 0;
 /// Live metrics of one partition. All counters start when the gauge is created.
 #[derive(Debug)]
 pub struct PartitionGauge {
+    /// Shared by the gauges of a stream.
+    pub changes: Arc<GaugeChanges>,
     counts_since: Timestamp,
     /// Messages read from the source.
     pub read_messages: AtomicU64,
@@ -106,6 +111,7 @@ impl PartitionGauge {
     #[must_use]
     pub fn new(epoch: Epoch, now: Timestamp) -> Self {
         Self {
+            changes: Arc::default(),
             counts_since: now,
             read_messages: AtomicU64::new(0),
             read_bytes: AtomicU64::new(0),
@@ -241,6 +247,7 @@ impl PartitionGauge {
     /// Sets the epoch of a new ownership.
     pub fn set_epoch(&self, epoch: Epoch) {
         self.epoch.store(epoch.0, Ordering::Relaxed);
+        self.changes.note_condition();
     }
 
     /// Records whether a run is active. It is, until all its sends have ended.
@@ -249,6 +256,7 @@ impl PartitionGauge {
             self.end_row();
         }
         self.runs.store(runs, Ordering::Release);
+        self.changes.note_condition();
     }
 
     /// Changes the state. `since` changes only with the state or code. During an outage it does not change, even if the
@@ -257,8 +265,11 @@ impl PartitionGauge {
         let mut condition = self.condition.lock().unwrap_or_else(PoisonError::into_inner);
         let is_same = condition.state == state && (condition.code == code || state == RunState::Blocked);
         let since = if is_same { condition.since } else { now };
+        let is_news = !is_same || code.is_some();
         *condition = Condition { state, since, why, code };
-        self.slow.store(false, Ordering::Relaxed);
+        if self.slow.swap(false, Ordering::Relaxed) || is_news {
+            self.changes.note_condition();
+        }
         self.retry_at.store(UNKNOWN, Ordering::Relaxed);
     }
 
@@ -359,7 +370,7 @@ fn known(cell: &AtomicI64) -> Option<i64> {
 }
 
 /// Snapshot of a [`PartitionGauge`].
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionFigures {
     /// Start time of the counters, by the clock of the counting node. If it changes, the counters have started again.
     #[serde(default)]

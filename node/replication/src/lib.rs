@@ -153,8 +153,8 @@ pub struct PartitionJob {
 /// A partition without a checkpoint sends nothing until its first checkpoint is committed. Meanwhile, the caller must
 /// propose what [`ProgressCell::take_changed`] returns, and confirm it with [`ProgressCell::committed`]. The future may
 /// be dropped at any await: the next run recovers everything from the target.
-pub async fn run_between<S: Source, K: Sink>(job: PartitionJob, source: S, target: K) -> PartitionExit {
+pub fn run_between<S: Source, K: Sink>(job: PartitionJob, source: S, target: K) -> impl Future<Output = PartitionExit> {
     let broker = (&job.spec.source.instance, job.partition.source_broker(&job.id));
     let source = ThrottledSource::new(source, Arc::clone(&job.history), broker, Arc::clone(&job.gauge));
-    pipeline::run(job, source, target).await
+    pipeline::run(job, source, target)
 }

@@ -37,7 +37,7 @@ use crate::recover::settle::InFlightWait;
 use crate::recover::tail::{CopyFinder, Halt};
 use crate::request_error::RequestError;
 use crate::transform::property_writer::PropertyWriter;
-use crate::write::batching::Batcher;
+use crate::write::batching::{Batcher, PreparedSend};
 use crate::write::dead_letters::{DeadLetterResult, Letter, posted};
 use crate::write::durability::CheckpointTracker;
 use crate::write::sink::{Interruption, TargetWriter};
@@ -49,10 +49,17 @@ const WEAK_LETTERS: u32 = 3;
 const SLOW_COMMIT: Duration = Duration::from_secs(5);
 
 /// Copies until it must stop, and returns the reason.
-pub async fn run<S: Source, K: Sink>(job: PartitionJob, source: S, sink: K) -> PartitionExit {
-    let opened = async { Pipeline::begin(job, source, sink).await?.copy_until_it_ends().await };
-    match opened.await {
-        Err(exit) => exit,
+///
+/// A future has the size of its largest step for as long as it lives. So every step but the wait for messages is boxed.
+pub fn run<S: Source, K: Sink>(job: PartitionJob, source: S, sink: K) -> impl Future<Output = PartitionExit> {
+    let begun = Box::pin(Pipeline::begin(job, source, sink));
+    async move {
+        let mut pipeline = match begun.await {
+            Ok(pipeline) => pipeline,
+            Err(exit) => return exit,
+        };
+        let Err(exit) = pipeline.copy_until_it_ends().await;
+        exit
     }
 }
 
@@ -74,7 +81,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
     async fn copy_until_it_ends(&mut self) -> Result<Infallible, PartitionExit> {
         let mut cause = Cause::Start;
         loop {
-            self.resume(cause).await?;
+            Box::pin(self.resume(cause)).await?;
             let interrupted = self.copy().await;
             // Nothing reads the source until copying continues.
             self.job.gauge.source_left();
@@ -85,7 +92,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
                     Cause::Check
                 }
                 Err(Interruption::Exit(exit)) if self.try_dead_letter(&exit) => Cause::Check,
-                Err(Interruption::Exit(exit)) => return Err(self.leave(exit).await),
+                Err(Interruption::Exit(exit)) => return Err(Box::pin(self.leave(exit)).await),
             };
         }
     }
@@ -101,33 +108,39 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
                 ready = self.job.stop.unless_stopped(self.reader.next(&mut self.batcher)) => ready??,
                 interruption = self.writer.check_while_idle(&self.job.lease) => return Err(interruption),
             };
-            if let Some(letter) = &ready.letter {
-                self.post(letter).await?;
-            }
-            if self.fills_light_queues.is_none() && ready.is_in_light_queues() {
-                self.look_at_light_queues().await?;
-            }
-            let traced_since = (!ready.traced.is_empty()).then(SystemTime::now);
-            // One batch in flight, and only under the lease.
-            let write = self.writer.write(&ready, &self.job.lease);
-            let written = beside(write, self.reader.read_ahead(&mut self.batcher)).await;
-            if traced_since.is_some() {
-                trace_sends(&mut self.batcher, &ready, traced_since, &written);
-            }
-            let ack = written?;
-            self.reader.sent_within(self.writer.answered_within()); // For a distant target, more is read ahead.
-            // Advances the checkpoint as the stream's durability allows, also if every message was left out.
-            self.checkpoint.advance(&ready, ack);
-            self.mark_covered();
-            self.reader.release(ready.source_bytes);
-            self.batcher.give_back(ready);
-            self.update_status();
+            Box::pin(self.send(ready)).await?;
         }
+    }
+
+    async fn send(&mut self, ready: PreparedSend) -> Result<(), Interruption> {
+        if let Some(letter) = &ready.letter {
+            Box::pin(self.post(letter)).await?;
+        }
+        if self.fills_light_queues.is_none() && ready.is_in_light_queues() {
+            self.look_at_light_queues().await?;
+        }
+        let traced_since = (!ready.traced.is_empty()).then(SystemTime::now);
+        // One batch in flight, and only under the lease.
+        let write = Box::pin(self.writer.write(&ready, &self.job.lease));
+        let written = beside(write, self.reader.read_ahead(&mut self.batcher)).await;
+        if traced_since.is_some() {
+            trace_sends(&mut self.batcher, &ready, traced_since, &written);
+        }
+        let ack = written?;
+        self.reader.sent_within(self.writer.answered_within()); // For a distant target, more is read ahead.
+        // Advances the checkpoint as the stream's durability allows, also if every message was left out.
+        self.checkpoint.advance(&ready, ack);
+        self.job.gauge.changes.note_counters();
+        self.mark_covered();
+        self.reader.release(ready.source_bytes);
+        self.batcher.give_back(ready);
+        self.update_status();
+        Ok(())
     }
 
     /// Asks the target whether it fills light queues. If not, a send for each of their messages would only take time.
     async fn look_at_light_queues(&mut self) -> Result<(), PartitionExit> {
-        let fills = self.job.stop.unless_stopped(self.writer.sink.fills_light_queues()).await?;
+        let fills = self.job.stop.unless_stopped(Box::pin(self.writer.sink.fills_light_queues())).await?;
         self.fills_light_queues = Some(fills);
         self.batcher.fill_light_queues(fills);
         Ok(())
@@ -198,7 +211,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         let recovery_began = Instant::now();
         let (connection, resumed) = loop {
             let (began, read_to) = (Instant::now(), recovery.read_to());
-            match stop.unless_stopped(recovery.attempt(&self.writer.sink, &self.own, &settings)).await? {
+            match stop.unless_stopped(Box::pin(recovery.attempt(&self.writer.sink, &self.own, &settings))).await? {
                 Ok(found) => break found,
                 Err(Halt::Failed(failure)) => {
                     findings = Findings::default();
@@ -237,6 +250,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             self.job.in_flight.waited_out();
         }
         self.checkpoint.resumed(&resumed, cause);
+        self.job.gauge.changes.note_counters();
         if cause == Cause::Start && self.job.begins_new_rules() {
             // After a crash, the next run must know from which offset on the new rules apply.
             self.commit_progress().await?;

@@ -102,6 +102,15 @@ pub trait Queue: Clone + Send + Sync + 'static {
 
     /// Offset range of the queue, from its master.
     fn bounds(&self) -> impl Future<Output = Result<Bounds, RequestError>> + Send;
+
+    /// One of the bounds, for which a broker needs only one request.
+    fn minimum(&self) -> impl Future<Output = Result<i64, RequestError>> + Send {
+        async { Ok(self.bounds().await?.minimum) }
+    }
+
+    fn maximum(&self) -> impl Future<Output = Result<i64, RequestError>> + Send {
+        async { Ok(self.bounds().await?.maximum) }
+    }
 }
 
 pub trait Source: Queue {

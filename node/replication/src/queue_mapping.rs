@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(warning(&view, &[(&broker, 3)]), None);
         assert_eq!(warning(&view, &[("other", 1)]), None, "its broker is away");
         assert!(warning(&view, &[(&broker, 1)]).unwrap().contains("orders of hohhot at least 3 read and write queues"));
-        view.partitions.values_mut().next_back().unwrap().queue.phase = QueuePhase::Closed;
+        view.partitions.values_mut().last().unwrap().queue.phase = QueuePhase::Closed;
         assert_eq!(warning(&view, &[(&broker, 2)]), None, "both sides take the queue away");
     }
 

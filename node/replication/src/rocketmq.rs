@@ -48,7 +48,7 @@ impl Queue for SourceQueue {
         let request = PullRequest { offset, maximum_messages, wait };
         match &self.selection {
             // Reads without a wait check the actual content of the queue.
-            Some(selection) if !wait.is_zero() => selection.read(self, request).await,
+            Some(selection) if !wait.is_zero() => Box::pin(selection.read(self, request)).await,
             _ => {
                 let (pulled, connection) = self.client.pull_backlog(&self.queue, &request, self.read_bytes).await?;
                 Ok(read_of(pulled, connection))
@@ -77,6 +77,14 @@ impl Source for SourceQueue {
 }
 
 impl Queue for TargetQueue {
+    async fn minimum(&self) -> Result<i64, RequestError> {
+        Ok(self.client.minimum_offset(&self.queue).await?)
+    }
+
+    async fn maximum(&self) -> Result<i64, RequestError> {
+        Ok(self.client.maximum_offset(&self.queue).await?)
+    }
+
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         let read = pull(&self.client, &self.queue, PullRequest { offset, maximum_messages, wait }).await?;
         if read.from_slave {

@@ -65,8 +65,8 @@ impl SourceAnswers {
 
     /// Time since the end of the source was known. Zero while a poll waits: the source answers as soon as it has more.
     pub(super) fn age(&self) -> Duration {
-        let age = self.now().saturating_sub(self.seen.load(Ordering::Relaxed));
-        if self.is_polled() { Duration::ZERO } else { Duration::from_millis(age) }
+        let age = || self.now().saturating_sub(self.seen.load(Ordering::Relaxed));
+        if self.is_polled() { Duration::ZERO } else { Duration::from_millis(age()) }
     }
 
     /// True while a request is pending and not overdue.

@@ -28,7 +28,7 @@ use crate::write::sink::{TargetWriter, WriterParams};
 
 impl<S: Source, K: Sink> Pipeline<S, K> {
     /// Creates the pipeline. If there is no checkpoint, determines and commits the first one before anything is sent.
-    pub(super) async fn begin(job: PartitionJob, source: S, sink: K) -> Result<Self, PartitionExit> {
+    pub(super) async fn begin(job: PartitionJob, source: S, sink: K) -> Result<Box<Self>, PartitionExit> {
         let seed = seed(&job);
         let condition = Arc::new(Condition::new(Arc::clone(&job.gauge)));
         condition.starting(None);
@@ -97,7 +97,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         let reading = Reading { source, settings: Arc::clone(&job.settings), condition: Arc::clone(&condition), seed };
         let charge = Charge::new(Arc::clone(&job.budget), Arc::clone(&job.gauge));
         let (progress, gauge) = (Arc::clone(&job.progress), Arc::clone(&job.gauge));
-        Ok(Self {
+        Ok(Box::new(Self {
             own,
             condition,
             reader: Reader::new(Arc::new(reading), Arc::clone(&job.gauge), charge, job.spec.delivery.batch_window),
@@ -107,7 +107,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             checkpoint: CheckpointTracker::new(job.spec.run.durability, progress, gauge, checkpoint, job.rule_version),
             fills_light_queues: None,
             job,
-        })
+        }))
     }
 }
 
@@ -136,7 +136,7 @@ async fn first_checkpoint<S: Source, K: Sink>(
     writer: &mut TargetWriter<K>,
 ) -> Result<Checkpoint, PartitionExit> {
     let place = loop {
-        let looked = first_place(source, sink, own, job);
+        let looked = Box::pin(first_place(source, sink, own, job));
         match job.stop.unless_stopped(looked).await? {
             Ok(place) => break place,
             Err(PartitionExit::SourceUnavailable { code, why }) => {

@@ -184,7 +184,7 @@ pub(crate) async fn fetch<S: Source>(
                 reading.condition.source_blocked(&failure);
                 reading.source.leave_slave();
                 if matches!(failure.code, ErrorCode::InstanceDenied | ErrorCode::InstanceRefused)
-                    && let Ok(bounds) = reading.source.bounds().await
+                    && let Ok(bounds) = Box::pin(reading.source.bounds()).await
                 {
                     // The lag of a queue that takes messages and cannot be read yet.
                     reading.condition.refused(bounds.maximum);
@@ -204,9 +204,9 @@ async fn attempt<S: Source>(reading: &Reading<S>, place: &mut ReadPosition) -> R
     let (source, settings) = (&reading.source, &reading.settings);
     if !place.trusted {
         for boundary in place.older.iter().chain(&place.boundary) {
-            let (fault, answered) = match boundary::check(source, boundary).await {
+            let (fault, answered) = match Box::pin(boundary::check(source, boundary)).await {
                 Err(failure) if failure.code == ErrorCode::Malformed => {
-                    return Err(Setback::Suspect(damaged(source, boundary.offset, failure).await?));
+                    return Err(Setback::Suspect(Box::pin(damaged(source, boundary.offset, failure)).await?));
                 }
                 checked => checked?,
             };
@@ -238,8 +238,8 @@ async fn attempt<S: Source>(reading: &Reading<S>, place: &mut ReadPosition) -> R
     };
     let Some(read) = read else {
         place.at_most = 1;
-        let records = single(reading, place).await?;
-        let bounds = source.bounds().await?;
+        let records = Box::pin(single(reading, place)).await?;
+        let bounds = Box::pin(source.bounds()).await?;
         return Ok(found(records, *place, bounds));
     };
     place.heard(&read)?;
@@ -261,7 +261,7 @@ async fn attempt<S: Source>(reading: &Reading<S>, place: &mut ReadPosition) -> R
         return Err(lacking(place.next, read.bounds).into());
     }
     if let Some(flaw) = flaw {
-        let records = again(reading, place, flaw).await?;
+        let records = Box::pin(again(reading, place, flaw)).await?;
         return Ok(found(records, *place, read.bounds));
     }
     if place.next < minimum {
@@ -271,7 +271,7 @@ async fn attempt<S: Source>(reading: &Reading<S>, place: &mut ReadPosition) -> R
         return Err(Setback::Suspect(Fault::SourceRolledBack { copied: place.next, maximum }));
     }
     if place.next < maximum {
-        let records = again(reading, place, Flaw::Hole(maximum)).await?;
+        let records = Box::pin(again(reading, place, Flaw::Hole(maximum))).await?;
         return Ok(found(records, *place, read.bounds));
     }
     if asked.elapsed() < NO_WAIT.min(settings.poll_wait) {

@@ -259,6 +259,9 @@ impl<S: Source> Reader<S> {
         if self.reads_slave() {
             self.gauge.slave_read_messages.fetch_add(messages, Ordering::Relaxed);
         }
+        if messages > 0 {
+            self.gauge.changes.note_counters();
+        }
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
         StartPosition::Earliest => bounds.minimum,
         StartPosition::Latest => inside(bounds.maximum),
         StartPosition::Timestamp(timestamp) => {
-            inside(source.offset_at(timestamp).await.map_err(PartitionExit::source_unavailable)?)
+            inside(Box::pin(source.offset_at(timestamp)).await.map_err(PartitionExit::source_unavailable)?)
         }
         StartPosition::Offset(offset) => offset.min(bounds.maximum.max(bounds.minimum)),
     };
@@ -54,7 +54,9 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
             wanted.max(copy.place.source_offset.saturating_add(1))
         }
         Some(copy) => copy.place.source_offset.saturating_add(1),
-        None => adopted_end(source, sink, job, low..target.maximum).await?.map_or(wanted, |end| end.max(wanted)),
+        None => {
+            Box::pin(adopted_end(source, sink, job, low..target.maximum)).await?.map_or(wanted, |end| end.max(wanted))
+        }
     };
     let last_copy = newest.map(|copy| copy.place);
     let behind = last_copy.map_or(target.maximum, |copy| copy.target_offset.saturating_add(1));

@@ -156,10 +156,10 @@ impl OffsetMap {
         if let Some(found) = self.found.get(&offset) {
             return Ok(Some(*found));
         }
-        if let Some((failure, _)) = self.missed.get(&offset) {
+        if let Some((failure, _)) = self.missed.get(&offset).filter(|(_, at)| at.elapsed() < RETRY_INTERVAL) {
             return Err(failure.clone());
         }
-        let minimum = queue.bounds().await?.minimum;
+        let minimum = queue.minimum().await?;
         let found = Search { queue, own: &self.own, offset, last, reads: 0 }.run(minimum).await;
         if let Ok(first) = found
             && self.began.is_some_and(|began| offset < began)
@@ -211,7 +211,7 @@ impl OffsetMap {
         if let Some(found) = self.passed.get(&consumed) {
             return Ok(*found);
         }
-        if consumed < queue.bounds().await?.minimum {
+        if consumed < queue.minimum().await? {
             // Messages removed by retention may not have been consumed, and the source may still have them.
             return Ok(0);
         }

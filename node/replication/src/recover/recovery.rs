@@ -17,6 +17,7 @@
 //!   and reads only what follows. Otherwise it might read a long range that waits for durability.
 
 use std::mem::{Discriminant, discriminant};
+use std::time::Duration;
 
 use causeway_core::checkpoint::{Checkpoint, LastCopy};
 use causeway_core::error_code::ErrorCode;
@@ -149,8 +150,13 @@ impl TailRecovery {
             self.begin(self.cause == Cause::Check && has_newest);
             self.waited = false;
         }
+        if self.input.verified == Some(connection)
+            && let Some(resumed) = self.unchanged(sink, own).await?
+        {
+            return Ok((connection, resumed));
+        }
         let end = self.settled_end(sink, connection, settings).await?;
-        let minimum = sink.bounds().await?.minimum;
+        let minimum = sink.minimum().await?;
         let effective_end = if let Cause::Stray { from, .. } = self.cause { from.min(end) } else { end };
         // | last copy | end of the queue | result |
         // |---|---|---|
@@ -209,6 +215,24 @@ impl TailRecovery {
         Ok((connection, self.resumed(last, end)))
     }
 
+    /// The regular check of an idle queue, in one request. None unless the last copy and the end are as the run knows.
+    async fn unchanged<K: Sink>(&self, sink: &K, own: &CopyFinder) -> Result<Option<Resumed>, RequestError> {
+        let Checkpoint { last_copy, target_next, .. } = *self.base();
+        let Some(end) = self.complete_to().filter(|end| *end >= target_next) else { return Ok(None) };
+        let read = match sink.read(last_copy.map_or(end, |copy| copy.target_offset), 1, Duration::ZERO).await {
+            Err(failure) if last_copy.is_none() || failure.code == ErrorCode::Malformed => return Ok(None),
+            read => read?,
+        };
+        let found = read
+            .records
+            .first()
+            .and_then(|record| own.recognise(record))
+            .filter(|found| Some(found.place) == last_copy);
+        let stands = found.is_some()
+            || (read.records.is_empty() && last_copy.is_none_or(|copy| copy.target_offset < read.bounds.minimum));
+        Ok((stands && read.bounds.maximum == end).then(|| self.resumed(found, end)))
+    }
+
     /// Starts reading after the copies that the run knows.
     fn begin(&mut self, from_newest: bool) {
         self.from_newest = from_newest;
@@ -241,7 +265,7 @@ impl TailRecovery {
         if let Some(wait) = wait.filter(|_| !self.waited) {
             // The wait begins when the broker answers: after a suspension, it answers first and then executes what it
             // has received.
-            sink.bounds().await?;
+            sink.maximum().await?;
             sleep(wait).await;
         }
         self.waited = true;
@@ -250,7 +274,7 @@ impl TailRecovery {
             Cause::Unknown | Cause::Check => self.input.reached.target_next,
             Cause::Stray { to, .. } => to,
         };
-        let end = sink.bounds().await?.maximum;
+        let end = sink.maximum().await?;
         let is_covered = match self.cause {
             Cause::Start => self.input.in_flight_wait == InFlightWait::Covered,
             Cause::Check => true,

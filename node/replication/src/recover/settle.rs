@@ -83,7 +83,7 @@ pub(crate) async fn wait_until_readable<K: Sink>(
     let mut shown_before = false;
     loop {
         let dispatched = sink.dispatched().await?;
-        let end = sink.bounds().await?.maximum;
+        let end = sink.maximum().await?;
         let waited = began.elapsed();
         let waited_enough = waited >= settings.settle_own;
         // Confirmed by a second poll if the broker's report consists of numbers that were read one after the other.

@@ -162,7 +162,7 @@ impl Subject<'_> {
     ) -> Result<Option<Mark>, RequestError> {
         let Some((checkpoint, last)) = self.reached() else { return Ok(None) };
         let begun = self.partition.activations.first().map_or(0, |first| first.from);
-        let first = begun.max(self.known_from).max(source.bounds().await?.minimum);
+        let first = begun.max(self.known_from).max(source.minimum().await?);
         let mut places = OffsetMap::new(self.stream.cluster, self.id, self.partition);
         let mut unproven = None;
         for earlier in EARLIER {
@@ -201,7 +201,7 @@ impl Subject<'_> {
         most: i64,
     ) -> Result<Option<Step>, RequestError> {
         let Some((_, last)) = self.reached() else { return Ok(None) };
-        let maximum = target.bounds().await?.maximum;
+        let maximum = target.maximum().await?;
         if maximum <= last.target_offset {
             return Err(lost(last));
         }

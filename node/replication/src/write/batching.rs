@@ -308,6 +308,10 @@ impl Batcher {
             self.close(None);
         }
         let ready = self.closed.pop_front()?;
+        if self.closed.is_empty() {
+            // An idle queue holds no buffers.
+            self.closed.shrink_to_fit();
+        }
         self.closed_bytes = self.closed_bytes.saturating_sub(ready.source_bytes);
         Some(ready)
     }

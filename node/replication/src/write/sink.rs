@@ -14,6 +14,7 @@
 //! | unknown | the tail is read before anything is sent again |
 //! | not started, or aborted before its last bytes, because the lease has expired | the run ends |
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -199,7 +200,7 @@ impl<K: Sink> TargetWriter<K> {
     /// shown everything stored until then. Ranges that could not be read are scanned once more.
     pub(crate) async fn end_watch_if_due(&mut self, began: Instant) {
         for (from, to) in self.late_watch.looked(began) {
-            let rest = self.scan_for_late_copies(from, to).await.unwrap_or(Some((from, to)));
+            let rest = Box::pin(self.scan_for_late_copies(from, to)).await.unwrap_or(Some((from, to)));
             rest.into_iter().for_each(warn_unread);
         }
     }
@@ -281,7 +282,7 @@ impl<K: Sink> TargetWriter<K> {
             if Instant::now() >= self.next_tail_check {
                 return Interruption::Resume(Cause::Check);
             }
-            match self.sink.connect().await {
+            match Box::pin(self.sink.connect()).await {
                 Ok(connection) if self.verified == Some(connection) => {
                     self.next_connection_check = Instant::now() + self.params.settings.poll_wait;
                     continue;
@@ -331,7 +332,7 @@ impl<K: Sink> TargetWriter<K> {
         lease: &LeaseGuard,
     ) -> Result<Result<SendOutcome, RequestError>, Interruption> {
         let _locked = self.params.stop.unless_stopped(self.params.target_lock.lock()).await?;
-        let connection = match self.params.stop.unless_stopped(self.sink.connect()).await? {
+        let connection = match self.params.stop.unless_stopped(pin!(self.sink.connect())).await? {
             Ok(connection) => connection,
             Err(failure) => return Ok(Err(failure)),
         };
@@ -361,11 +362,11 @@ impl<K: Sink> TargetWriter<K> {
             return Err(stray);
         }
         if offset > self.expected {
-            if !self.last_copy_stands().await {
+            if !Box::pin(self.last_copy_stands()).await {
                 return Err(stray);
             }
             if self.watches() {
-                self.scan_between_batches(self.expected, offset).await?;
+                Box::pin(self.scan_between_batches(self.expected, offset)).await?;
             }
         }
         self.expected = end;

@@ -160,7 +160,7 @@ impl<S: Source> Queue for ThrottledSource<S> {
         if wait.is_zero() {
             return self.source.read(offset, maximum_messages, wait).await;
         }
-        self.give_way().await;
+        Box::pin(self.give_way()).await;
         // The source may take as long as without a pause.
         self.shared.gauge.source_asked(wait);
         let at_most = if self.shared.may_be_limited() { ONE_PULL } else { maximum_messages };
