@@ -94,7 +94,7 @@ fn network(me: NodeId, addresses: &BTreeMap<NodeId, SocketAddr>) -> Network {
         },
         others: others.map(|(node, address)| (*node, name(node), address.to_string())).collect(),
         shared_data: Arc::new(SharedData(Vec::new())),
-        figures: Arc::new(Vec::new),
+        figures: Arc::new(|_| Vec::new()),
         settings: transport::Settings::default(),
     }
 }

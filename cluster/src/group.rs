@@ -37,6 +37,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use announcement::AnnouncedAddresses;
+use ask::{from_transport, unexpected};
 use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
@@ -45,7 +47,15 @@ use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::plan::{Conditions, MemberChange, Members};
 use causeway_core::state::State;
-use tokio::sync::watch;
+use handler::GroupHandler;
+use leadership::Leadership;
+use log_limiter::LogLimiter;
+use members::{members, successor};
+use outbox::WireOutbox;
+use removal::Removal;
+use rpc::{Answer, Request};
+use threads::Threads;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use crate::clock::{self, BootClock, BootInstant};
@@ -55,24 +65,18 @@ use crate::liveness::{LeaseTerms, LivenessSnapshot};
 use crate::raft::settings::Settings;
 use crate::status::{RaftStatus, Role};
 use crate::transport::{self, Identity, PeerAddress, PeerStatus, RejectedConnection, Security, Transport};
-use announcement::AnnouncedAddresses;
-use ask::{from_transport, unexpected};
+
 pub use backup::Backup;
 pub use explain::ErrorExplainer;
-use handler::GroupHandler;
-use leadership::Leadership;
-use log_limiter::LogLimiter;
-use members::{members, successor};
-use outbox::WireOutbox;
-use removal::Removal;
 pub use removal::{REJOIN_HINT, REMOVED_MESSAGE};
-use rpc::{Answer, Request};
 pub use rpc::{Joined, SharedData, SharedDataStore};
 pub use streams::StreamServer;
-use threads::Threads;
 
 /// Additional time for a request that is forwarded to the leader.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Proposals on their way to the leader. The rest of the 64 requests of a connection is left to leases and reports.
+const FORWARDED: usize = 40;
 
 /// Maximum time until the effect of a forwarded proposal is visible on this node.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,7 +103,7 @@ pub struct Network {
 }
 
 /// Returns encoded metrics of a node.
-pub type Figures = Arc<dyn Fn() -> Vec<u8> + Send + Sync>;
+pub type Figures = Arc<dyn Fn(Option<u64>) -> Vec<u8> + Send + Sync>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaseGrant {
@@ -132,6 +136,7 @@ struct Shared {
     streams: Arc<OnceLock<Arc<dyn StreamServer>>>,
     moved: AnnouncedAddresses,
     removal: Removal,
+    forwarded: Semaphore,
 }
 
 impl Group {
@@ -146,7 +151,9 @@ impl Group {
         let clock = clock::system();
         let leadership = Arc::new(Leadership::new(LeaseTerms::default(), clock.clone()));
         let (streams, moved) = (Arc::default(), AnnouncedAddresses::default());
-        let shared = Shared { handle, me, process, clock, leadership, wire, threads, streams, moved, removal };
+        let forwarded = Semaphore::new(FORWARDED);
+        let shared =
+            Shared { handle, me, process, clock, leadership, wire, threads, streams, moved, removal, forwarded };
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -193,7 +200,10 @@ impl Group {
             outcome => return outcome,
         };
         let limit = self.shared.handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT);
-        match self.ask_current_leader(leader, &Request::Propose(Box::new(command)), limit).await? {
+        let turn = tokio::time::timeout(limit, self.shared.forwarded.acquire()).await.map_err(|_| Error::Busy)?;
+        let answer = self.ask_current_leader(leader, &Request::Propose(Box::new(command)), limit).await?;
+        drop(turn);
+        match answer {
             Answer::Outcome { outcome, applied } => {
                 // The caller will look at the view next, and would conclude that the command was not committed.
                 if self.wait_for(applied, CATCH_UP_TIMEOUT).await {
@@ -242,9 +252,14 @@ impl Group {
         self.ask_leader(Request::Loads(loads)).await.map(|_| ())
     }
 
-    /// Reads another node's metrics.
-    pub async fn figures_of(&self, node: NodeId, limit: Duration) -> Result<Vec<u8>, Error> {
-        match self.ask(node, &Request::Figures, limit).await? {
+    /// Reads another node's metrics, of which this one has the version `known`.
+    pub async fn figures_of(&self, node: NodeId, known: u64, limit: Duration) -> Result<Vec<u8>, Error> {
+        let answer = match self.ask(node, &Request::FiguresSince(known), limit).await {
+            // Earlier releases know only the other request.
+            Err(Error::RefusedByPeer { .. }) => self.ask(node, &Request::Figures, limit).await?,
+            answer => answer?,
+        };
+        match answer {
             Answer::Figures(figures) => Ok(figures),
             other => Err(unexpected(other)),
         }
@@ -405,7 +420,7 @@ impl Shared {
             wire: Arc::clone(&self.wire),
             streams: Arc::clone(&self.streams),
             shared_data: Arc::new(SharedData::default()),
-            figures: Arc::new(Vec::new),
+            figures: Arc::new(|_| Vec::new()),
             moved: self.moved.clone(),
             removal: self.removal.clone(),
             refused: LogLimiter::new(WARNING_INTERVAL),

@@ -350,7 +350,7 @@ async fn with_others(begun: &begin::Begun, config: &NodeConfig) -> Result<Zeroiz
     if begin::decides_alone(&begun.group) {
         first_start::found(&begun.group).await?;
     }
-    begun.connect(config, begun.security(config)?, secrets, Arc::new(Vec::new)).await?;
+    begun.connect(config, begun.security(config)?, secrets, Arc::new(|_| Vec::new())).await?;
     first_start::put_token(&begun.group).await
 }
 

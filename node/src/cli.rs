@@ -37,6 +37,7 @@ pub mod link_drill;
 pub mod link_limit;
 pub mod link_operation;
 pub mod link_queues;
+mod link_show;
 pub mod network;
 pub mod new_file;
 pub mod nodes;

@@ -215,7 +215,7 @@ async fn a_source_that_rolled_back_stops_its_partition_until_an_operator_decides
     until("the rollback is a fault of queue 0 alone", || faults() == [rolled_back.clone(), None]).await;
 
     let (partition, _) =
-        node.cluster().view().partitions.first_key_value().map(|(id, to)| (id.clone(), to.clone())).unwrap();
+        node.cluster().view().partitions.iter().next().map(|(id, to)| (id.clone(), to.clone())).unwrap();
     let resolution = Resolution::Restart { start: StartPosition::Offset(6) };
     node.cluster().propose(Command::ResolveFault { partition, resolution }).await.unwrap();
     for queue in 0..2 {

@@ -51,6 +51,20 @@ impl Routing {
         self.table.apply(batch)
     }
 
+    /// Writes some routes, and removes others.
+    pub fn update(&self, routes: &[Route], gone: &[PartitionId]) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for route in routes {
+            let key = key(&route.partition);
+            let value = binary::encode(route).map_err(|error| Error::unstorable(self.table.place(&key), error))?;
+            self.table.stage_bytes(&mut batch, &key, &value)?;
+        }
+        for partition in gone {
+            self.table.stage_removal(&mut batch, &key(partition))?;
+        }
+        self.table.apply(batch)
+    }
+
     /// All routes, ordered by stream and source queue.
     pub fn routes(&self) -> Result<Vec<Route>, Error> {
         self.table
@@ -101,5 +115,8 @@ mod tests {
         routing.replace(&last).unwrap();
         assert_eq!(routing.routes().unwrap(), last);
         assert_eq!(Routing::open(&db).unwrap().routes().unwrap(), last);
+        let gone = Vec::from_iter(last[1..].iter().map(|route| route.partition.clone()));
+        routing.update(&[route(99, "a", 0, 1)], &gone).unwrap();
+        assert_eq!(routing.routes().unwrap(), [last[0].clone(), route(99, "a", 0, 1)]);
     }
 }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::about::About;
-use crate::delayed;
 use crate::delivery::Delivery;
 use crate::extension::extensions;
 use crate::failover_rule::FailoverRule;
@@ -22,14 +21,15 @@ use crate::name::{MAXIMUM_NAME_BYTES, Name, plain};
 use crate::objective::Objective;
 use crate::operation::{Operation, OperationStep};
 use crate::outcome::SwitchRefusal;
-use crate::pattern;
 use crate::rate_limit::RateLimit;
 use crate::rules::Rules;
 use crate::settings_sync::SettingsSync;
+use crate::shared_map::SharedMap;
 use crate::stream::{
     CLOCK_MARGIN_MILLISECONDS, DesiredState, FilterAt, QueueMapping, RunOptions, Stream, StreamNetworks, StreamSpec,
 };
 use crate::topic::{DEAD_LETTER_PREFIX, Endpoint, StartPosition};
+use crate::{delayed, pattern};
 
 /// Maximum number of links in a cluster.
 pub const MAXIMUM_LINKS: usize = 256;
@@ -309,7 +309,7 @@ pub struct Link {
     /// Instance at which a consumer group is active, by topic. Its offsets there are authoritative and are synchronised
     /// to the other instance, provided that messages are copied in that direction. Groups that were not examined yet
     /// are missing.
-    pub homes: BTreeMap<GroupTopic, Name>,
+    pub homes: SharedMap<GroupTopic, Name>,
     /// The instance that serves producers. In a two-way link, both do.
     pub primary: Name,
     /// Time since which a one-way link also copies back: when its target first became the primary.
@@ -345,7 +345,7 @@ impl Link {
             version,
             created_at: at,
             changed_at: at,
-            homes: BTreeMap::new(),
+            homes: SharedMap::default(),
             primary: spec.first_primary().clone(),
             both_ways_since: spec.extensions.starts_switched.then_some(at),
             undecided: false,

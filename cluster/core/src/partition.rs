@@ -126,6 +126,14 @@ pub struct RaisedFault {
 }
 
 impl Partition {
+    /// True if at most the checkpoint and the offsets of groups have moved.
+    #[must_use]
+    pub fn has_only_progressed(&self, before: &Self) -> bool {
+        let (checkpoint, group_offsets) = (self.checkpoint.clone(), Arc::clone(&self.group_offsets));
+        checkpoint.is_some() == before.checkpoint.is_some()
+            && *self == Self { checkpoint, group_offsets, furthest_next: self.furthest_next, ..before.clone() }
+    }
+
     /// The current owner and epoch, if there is an owner.
     #[must_use]
     pub fn assignment(&self) -> Option<Assignment> {

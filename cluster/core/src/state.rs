@@ -28,7 +28,7 @@ mod stream;
 mod stream_names;
 mod user;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -46,8 +46,10 @@ use crate::network::Network;
 use crate::node::{JoinToken, Node};
 use crate::outcome::{Outcome, Refusal};
 use crate::partition::{Partition, PartitionId};
+use crate::shared_map::SharedMap;
 use crate::site::Site;
 use crate::stream::{DesiredState, Stream};
+use crate::topic::Endpoint;
 use crate::user::User;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -56,10 +58,10 @@ pub struct State {
     pub cluster: Option<ClusterId>,
     pub nodes: BTreeMap<NodeId, Node>,
     pub instances: BTreeMap<Name, Instance>,
-    pub streams: BTreeMap<Name, Stream>,
+    pub streams: SharedMap<Name, Stream>,
     #[serde(skip)]
     pub stream_names: StreamNames,
-    pub partitions: BTreeMap<PartitionId, Partition>,
+    pub partitions: SharedMap<PartitionId, Partition>,
     /// SHA-256 of API tokens, by name. They grant all permissions.
     pub tokens: BTreeMap<Name, [u8; 32]>,
     /// Join tokens by their SHA-256. Kept until the admitted node has started.
@@ -195,6 +197,12 @@ impl State {
         self.stream_names.find(&self.streams, id)
     }
 
+    /// Streams that read a topic.
+    #[must_use]
+    pub fn streams_reading(&self, source: &Endpoint) -> Vec<&Stream> {
+        self.stream_names.reading(&self.streams, source)
+    }
+
     #[must_use]
     pub fn link_by_id(&self, id: LinkId) -> Option<&Link> {
         self.links.values().find(|link| link.id == id)
@@ -203,6 +211,31 @@ impl State {
     /// Partitions of a stream, ordered by source queue.
     pub fn partitions_of(&self, id: StreamId) -> impl Iterator<Item = (&PartitionId, &Partition)> {
         self.partitions.range(PartitionId::first_of(id)..).take_while(move |(partition, _)| partition.stream == id)
+    }
+
+    /// Streams that differ from those of another state, in themselves or in a partition, by more than progress.
+    /// Includes deleted ones.
+    #[must_use]
+    pub fn streams_changed_since(&self, before: &Self) -> BTreeSet<StreamId> {
+        let streams = self.streams.changes_since(&before.streams).flat_map(|change| [change.before, change.now]);
+        let of_partitions = self.partitions.changes_since(&before.partitions).filter_map(|change| {
+            let is_progress =
+                change.now.zip(change.before).is_some_and(|(now, before)| now.has_only_progressed(before));
+            (!is_progress).then_some(change.key.stream)
+        });
+        streams.flatten().map(|stream| stream.id).chain(of_partitions).collect()
+    }
+
+    /// True if every instance is reached as in another state.
+    #[must_use]
+    pub fn connects_like(&self, other: &Self) -> bool {
+        self.networks == other.networks
+            && self.instances.keys().eq(other.instances.keys())
+            && self.instances.keys().all(|name| self.connection_version(name) == other.connection_version(name))
+    }
+
+    fn partition_ids(&self, stream: StreamId) -> Vec<PartitionId> {
+        self.partitions_of(stream).map(|(id, _)| id.clone()).collect()
     }
 
     fn initialise(&mut self, cluster: ClusterId) -> Result<Outcome, Refusal> {

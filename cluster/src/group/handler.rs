@@ -50,6 +50,12 @@ impl GroupHandler {
         }
     }
 
+    /// On another thread, because this one carries the heartbeats.
+    async fn figures(&self, known: Option<u64>) -> Result<Answer, Error> {
+        let figures = Arc::clone(&self.figures);
+        tokio::task::spawn_blocking(move || Answer::Figures(figures(known))).await.map_err(|_| Error::Stopped)
+    }
+
     async fn try_answer(&self, from: NodeId, request: Request) -> Result<Answer, Error> {
         let handle = self.handle.upgrade().ok_or(Error::Stopped)?;
         match request {
@@ -74,7 +80,8 @@ impl GroupHandler {
                     self.propose_or_forward(&handle, Command::StartNode { node: from, spec, process }).await?;
                 Ok(Answer::Outcome { outcome, applied })
             }
-            Request::Figures => Ok(Answer::Figures((self.figures)())),
+            Request::Figures => self.figures(None).await,
+            Request::FiguresSince(known) => self.figures(Some(known)).await,
             Request::TransferLeadership(to) => {
                 let view = handle.view();
                 let to = match to.or_else(|| successor(&handle.status(), &view)) {

@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use causeway_core::ids::NodeId;
 use causeway_core::node::{self, ProcessId};
+use causeway_core::ownerships::Ownerships;
 use causeway_core::partition::PartitionId;
 use causeway_core::plan::Conditions;
 use causeway_core::state::State;
@@ -24,11 +25,13 @@ struct Term {
     loads: BTreeMap<NodeId, Vec<(PartitionId, u64)>>,
     /// Number of changes of the loads.
     loads_changed: u64,
+    ownerships: Ownerships,
 }
 
 impl Term {
-    fn nodes(&self, view: &State, now: u64) -> BTreeMap<NodeId, node::Liveness> {
-        let owners = view.partitions.values().filter_map(|partition| partition.owner);
+    fn nodes(&mut self, view: &State, now: u64) -> BTreeMap<NodeId, node::Liveness> {
+        self.ownerships.follow(view);
+        let owners = self.ownerships.owners.keys().copied();
         let owners = owners.chain(view.readers.values().filter_map(|reader| reader.owner));
         let mut nodes = BTreeMap::new();
         for node in view.nodes.keys().copied().chain(owners) {
@@ -84,14 +87,12 @@ impl Leadership {
     pub(crate) fn conditions(&self, term: u64, view: &State) -> Conditions {
         let now = self.clock.now().as_nanos();
         self.with(term, |known| {
+            let nodes = known.nodes(view, now);
             let loads = known.loads.iter().flat_map(|(node, loads)| loads.iter().map(move |load| (node, load)));
             let of_owner = loads.filter(|(node, (id, _))| {
                 view.partitions.get(id).is_some_and(|partition| partition.owner == Some(**node))
             });
-            Conditions {
-                nodes: known.nodes(view, now),
-                bytes_per_second: of_owner.map(|(_, load)| load.clone()).collect(),
-            }
+            Conditions { nodes, bytes_per_second: of_owner.map(|(_, load)| load.clone()).collect() }
         })
     }
 
@@ -111,7 +112,13 @@ impl Leadership {
         let mut term = self.lock();
         let now = self.clock.now().as_nanos();
         let liveness = || Liveness::new(self.terms, now);
-        let fresh = || Term { number, liveness: liveness(), loads: BTreeMap::new(), loads_changed: 0 };
+        let fresh = || Term {
+            number,
+            liveness: liveness(),
+            loads: BTreeMap::new(),
+            loads_changed: 0,
+            ownerships: Ownerships::default(),
+        };
         match term.as_mut() {
             Some(known) if known.number == number => look(known),
             Some(known) if known.number > number => look(&mut fresh()),

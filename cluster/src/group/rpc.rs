@@ -56,6 +56,8 @@ pub(crate) enum Request {
     Share(SharedData),
     /// Commits a command of a later version. Only sent once the cluster has that version, and only to the leader.
     ProposeLater(Box<Command>),
+    /// Like `Figures`, for a node that knows them as of this version.
+    FiguresSince(u64),
 }
 
 /// A response to a request.

@@ -64,7 +64,7 @@ async fn run(directory: &std::path::Path, text: &str, address: SocketAddr, proce
         identity,
         others,
         shared_data: Arc::new(SharedData(b"shared".to_vec())),
-        figures: Arc::new(move || vec![u8::try_from(process).unwrap()]),
+        figures: Arc::new(move |_| vec![u8::try_from(process).unwrap()]),
         settings: transport::Settings::default(),
     };
     group.connect(network).await.unwrap();
@@ -140,7 +140,7 @@ async fn three_nodes_join_commit_at_any_of_them_and_survive_their_leader() {
     assert_eq!(two.group.peers().len(), 2);
 
     let (one_id, limit) = (one.group.me(), Duration::from_secs(5));
-    assert_eq!(three.group.figures_of(one_id, limit).await.unwrap(), [1], "the number of its process");
+    assert_eq!(three.group.figures_of(one_id, 0, limit).await.unwrap(), [1], "the number of its process");
 
     let granted = three.group.lease().await.unwrap();
     assert!(granted.applied_at_least >= 1);

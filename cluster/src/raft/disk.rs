@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use causeway_core::ids::ClusterId;
+use causeway_core::partition::PartitionId;
 use causeway_storage::raft_log::{LogEntry, Position};
 use causeway_storage::raft_meta::HardState;
 use causeway_storage::raft_store::Write;
@@ -43,6 +44,9 @@ pub(crate) trait Disk {
     fn bind_cluster(&mut self, cluster: ClusterId) -> Result<(), Error>;
     /// Replaces the stored copy of partition owners, which is only for inspection.
     fn replace_routes(&mut self, routes: &[Route]) -> Result<(), Error>;
+
+    /// The same for some of them.
+    fn update_routes(&mut self, routes: &[Route], gone: &[PartitionId]) -> Result<(), Error>;
     /// Moves inconsistent data aside, and returns the error to report.
     fn quarantine(self, reason: &str) -> Error;
 }
@@ -110,6 +114,10 @@ impl Disk for Db {
 
     fn replace_routes(&mut self, routes: &[Route]) -> Result<(), Error> {
         self.routing.replace(routes)
+    }
+
+    fn update_routes(&mut self, routes: &[Route], gone: &[PartitionId]) -> Result<(), Error> {
+        self.routing.update(routes, gone)
     }
 
     fn quarantine(self, reason: &str) -> Error {

@@ -125,24 +125,41 @@ pub(crate) fn stored(
     Ok(Snapshot { header, state: bytes })
 }
 
+/// A state with more partitions is encoded on another thread, because heartbeats would be late.
+const MANY_PARTITIONS: usize = 5_000;
+
 impl<D: Disk> Replica<D> {
     /// Creates a snapshot if enough entries were applied since the last one, or if a follower needs it. Then compacts
     /// the log up to the previous snapshot.
     pub(super) fn snapshot_if_due(&mut self) -> Result<(), Fatal> {
+        if let Some(encoding) = self.encoding.take_if(|encoding| encoding.is_finished()) {
+            self.keep_snapshot(&encoding.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)?;
+        }
         let entries = self.applied.index.saturating_sub(self.snapshot.index);
         let full = entries >= self.snapshot_every_entries || self.applied_bytes >= self.snapshot_every_bytes;
-        if !self.node.mut_store().take_snapshot_wanted() && !full {
+        if self.encoding.is_some() || (!self.node.mut_store().take_snapshot_wanted() && !full) {
             return Ok(());
         }
-        let snapshot = stored(&self.state, self.applied, self.membership.clone(), true)?;
-        let previous = self.snapshot.index;
+        self.applied_bytes = 0;
+        let (state, position, membership) = (Arc::clone(&self.state), self.applied, self.membership.clone());
+        let encode = move || stored(&state, position, membership, true);
+        if self.state.partitions.len() > MANY_PARTITIONS {
+            self.encoding = std::thread::Builder::new().name("snapshot".to_owned()).spawn(encode.clone()).ok();
+        }
+        if self.encoding.is_none() {
+            self.keep_snapshot(&encode()?)?;
+        }
+        Ok(())
+    }
+
+    fn keep_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), Fatal> {
+        let (previous, position) = (self.snapshot.index, snapshot.header.position);
         let disk = self.node.mut_store().disk_mut();
-        disk.write_snapshot(&snapshot)?;
-        if previous < self.applied.index {
+        disk.write_snapshot(snapshot)?;
+        if previous < position.index {
             disk.compact(previous)?;
         }
-        self.snapshot = self.applied;
-        self.applied_bytes = 0;
+        self.snapshot = position;
         tracing::debug!(index = self.snapshot.index, bytes = snapshot.state.len(), "snapshot created");
         Ok(())
     }
@@ -160,6 +177,7 @@ impl<D: Disk> Replica<D> {
         self.node.mut_store().stage_reset(position);
         self.proposals.replaced_by_snapshot(position.index);
         self.state = Arc::new(state);
+        self.encoding = None;
         self.membership = membership;
         self.applied = position;
         self.snapshot = position;

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use causeway_core::ids::ClusterId;
+use causeway_core::partition::PartitionId;
 use causeway_storage::Error;
 use causeway_storage::raft_log::{LogEntry, Position};
 use causeway_storage::raft_meta::HardState;
@@ -299,6 +300,10 @@ impl Disk for SimulatedDisk {
                 medium.barrier()
             }
         }
+    }
+
+    fn update_routes(&mut self, routes: &[Route], _gone: &[PartitionId]) -> Result<(), Error> {
+        self.replace_routes(routes)
     }
 
     fn replace_routes(&mut self, _routes: &[Route]) -> Result<(), Error> {

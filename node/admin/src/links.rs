@@ -26,6 +26,7 @@ use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
+use causeway_dr::links::size::expect_within_limits;
 use causeway_dr::links::topics::{look, refused_types, ways};
 use causeway_dr::readiness::majority::undecidable_without;
 use causeway_dr::summary::{shown, shown_with, surveys};
@@ -98,6 +99,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     if whole.links.contains_key(&spec.name) {
         return Err(Error::Refused(Refusal::LinkExists(spec.name)));
     }
+    expect_size(&site, &whole, &spec).await?;
     if query.dry_run {
         let _permit = site.probe_permit()?;
         return Ok(json(&plan(&site.context, &who, &whole, &spec).await?));
@@ -135,10 +137,18 @@ async fn change(
     settings_sync::expect_allowed(&who, Some(&link.spec), &spec)?;
     check_version(&request, link.version)?;
     let expected = required_version(&request)?;
+    if spec.topics != link.spec.topics {
+        expect_size(&site, &view, &spec).await?;
+    }
     if query.dry_run {
         return Ok(json(&ChangePlan { dry_run: true, effects: effects(&view, link, &spec) }));
     }
     put(&site, &who, with_origin(&who, Some(&link.spec), spec), Some(expected), StatusCode::OK).await
+}
+
+async fn expect_size(site: &AppState, view: &State, spec: &LinkSpec) -> Result<(), Error> {
+    let counted = expect_within_limits(&site.context.instances, view, spec).await;
+    counted.map_err(|RequestError { code, why }| Error::Node { code, message: why })
 }
 
 async fn put(site: &AppState, who: &Identity, spec: LinkSpec, expected: Option<u64>, status: StatusCode) -> Answer {

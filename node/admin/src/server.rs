@@ -271,14 +271,14 @@ async fn keep_looking(site: Data<AppState>) {
 /// Records the state of all streams, for events, catch-ups and clients of `/v1/watch`.
 pub(crate) fn look(site: &AppState, now: Timestamp) {
     let view = site.context.cluster.view();
-    let streams = survey(&view, &site.context.board);
     let mut history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
-    history.look(&streams, now);
+    history.look(&view, &site.context.board, now);
     if site.looks.are_wanted() {
+        let streams = survey(&view, &site.context.board);
         site.looks.show(now, statuses(&site.context, &view, &history, &streams, StatusQuery::default(), now));
     }
     drop(history);
-    exposure::look(site, &view, streams, now);
+    exposure::look(site, &view, now);
 }
 
 #[cfg(test)]

@@ -160,7 +160,8 @@ fn shown(
     GroupFacts { looks, recorded, ahead, left_out }: GroupFacts,
     (remarks, missing): (&GroupRemarks, &[String]),
 ) -> GroupView {
-    let homes = || link.homes.iter().filter(|(place, _)| place.group == name).map(|(_, home)| home);
+    let first = || GroupTopic { group: name.clone(), topic: String::new() };
+    let homes = || link.homes.range(first()..).take_while(|(place, _)| place.group == name).map(|(_, home)| home);
     let home = homes().find(|home| *home == link.standby()).or_else(|| homes().next()).cloned();
     let standings = || looks.iter().flat_map(|look| &look.standings);
     let repeated = standings().map(|standing| {

@@ -2,7 +2,7 @@
 //! `causeway_core::link`.
 //!
 //! - Topics: [`topics`] (selects the topics of an instance), [`topic_sync`] (creates a stream for each), [`board`]
-//!   (results of these checks), [`bus_topics`] (stay open to event buses).
+//!   (results of these checks), [`bus_topics`] (stay open to event buses), [`size`] (their limit).
 //! - Consumer groups: [`groups`] (compares offsets at both ends), `way_back` (messages produced at the target),
 //!   [`pops`] (popped but unacknowledged messages), [`offset_translator`], [`offset_sync`] with `offset_policy`,
 //!   [`written_offsets`] (committed record), `turns` (order of the groups), `shared_queues`, `group_creation` and
@@ -41,6 +41,7 @@ mod rounds;
 mod routes;
 pub mod scope;
 mod shared_queues;
+pub mod size;
 pub mod stream_groups;
 pub mod switchover_driver;
 pub mod topic_sync;

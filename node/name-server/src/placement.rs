@@ -64,7 +64,8 @@ pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Place
 /// retries must name no instance at which the group has never consumed.
 fn retries<'a>(links: Vec<&'a Link>, group: &'a str) -> Placement<'a> {
     let first = GroupTopic { group: group.to_owned(), topic: String::new() };
-    let consumes = |link: &&&Link| link.homes.range(&first..).next().is_some_and(|(place, _)| place.group == group);
+    let consumes =
+        |link: &&&Link| link.homes.range(first.clone()..).next().is_some_and(|(place, _)| place.group == group);
     let used: Vec<&Link> = links.iter().filter(consumes).copied().collect();
     match () {
         () if links.is_empty() => Placement::Unsynced(group),
@@ -77,7 +78,7 @@ pub(crate) fn phase(link: &Link) -> Phase {
     match &link.operation {
         Some(operation) if operation.step == OperationStep::Opening => Phase::Opening,
         // The primary stays open for as long as its standby could not take over.
-        Some(operation) if operation.step == OperationStep::Closing && operation.waits_for.is_some() => Phase::Serving,
+        Some(operation) if operation.step == OperationStep::Closing && operation.is_held_up() => Phase::Serving,
         Some(operation) if operation.kind == OperationKind::Switchover && operation.route_seconds == 0 => {
             Phase::Passing
         }

@@ -415,12 +415,12 @@ fn each_link_moves_its_own_topics_and_the_retries_of_their_groups() {
         let mut other = world.state.borrow().links[&name("dr")].clone();
         let home = |group: &str| (GroupTopic { group: group.to_owned(), topic: TOPIC.to_owned() }, name("qingdao"));
         (other.spec.name, other.spec.topics.include) = (name("later"), vec![Pattern::new("stock").unwrap()]);
-        other.homes = [home("both"), home("depot")].into();
+        other.homes = [home("both"), home("depot")].into_iter().collect();
         world.state.borrow_mut().links.insert(name("later"), other);
         world.change(|link| {
             link.spec.topics.exclude.push(Pattern::new("stock").unwrap());
             link.spec.mapping.renamed.insert("renamed".to_owned(), "other".to_owned());
-            link.homes = [home("both"), home("billing")].into();
+            link.homes = [home("both"), home("billing")].into_iter().collect();
         });
         world.switch();
         let mut client = world.connect("GO");

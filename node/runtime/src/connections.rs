@@ -8,6 +8,7 @@
 //! to get credentials. It does not connect: that happens with the first request. Secrets are not stored here; a client
 //! only holds its signing credentials.
 
+pub mod budgets;
 pub mod credentials;
 pub mod delivered_log;
 pub mod grpc;
@@ -30,11 +31,11 @@ use causeway_core::name::Name;
 use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::{SlaveReads, Stream};
-use causeway_replication::request_error::RequestError;
-use causeway_replication::request_error::code_of;
+use causeway_replication::request_error::{RequestError, code_of};
 use causeway_rocketmq::{Client, ClientCertificate, ClientSettings, LiveCredentials, TlsSettings, Trust};
 use tokio::sync::watch;
 
+use self::budgets::Budgets;
 use crate::connections::credentials::CredentialKeeper;
 use crate::connections::delivered_log::GivenMessages;
 use crate::connections::known_brokers::{BrokerTrust, CommittedBrokers, VerifiedLists};
@@ -150,6 +151,7 @@ pub struct ClientPool {
     pub credentials: CredentialKeeper,
     /// Limits of networks.
     pub limiters: Limiters,
+    pub budgets: Budgets,
     /// Connections that networks refused.
     refusals: RefusalBook,
     pub(crate) verified: VerifiedLists,
@@ -197,7 +199,8 @@ impl ClientPool {
         let credentials = CredentialKeeper::new(view.clone(), Arc::clone(&secrets));
         let (clients, given) = (Mutex::default(), GivenMessages::default());
         let (limiters, refusals, verified) = (Limiters::default(), RefusalBook::default(), VerifiedLists::default());
-        Self { view, secrets, connection, region, clients, given, credentials, limiters, refusals, verified }
+        let budgets = Budgets::default();
+        Self { view, secrets, connection, region, clients, given, credentials, limiters, budgets, refusals, verified }
     }
 
     /// Settings of a registered instance.
@@ -238,6 +241,8 @@ impl ClientPool {
         let trust = if purpose == Purpose::Recognise { BrokerTrust::Listed } else { BrokerTrust::Committed };
         let brokers = CommittedBrokers { view: self.view.clone(), instance: name.clone(), trust };
         settings.known_brokers = Some(Arc::new(brokers));
+        settings.copies = !matches!(purpose, Purpose::Lookup | Purpose::Recognise);
+        self.budgets.share(way, version, self.connection.admin_requests_per_second, &mut settings);
         let client = client(&spec, settings)?;
         let mut clients = self.lock();
         clients.retain(|cached| !cached.serves(way, purpose, thread));
@@ -349,6 +354,7 @@ impl ClientPool {
         self.lock().retain(|cached| view.connection_version(cached.way()) == Some(cached.version));
         self.credentials.keep_current(view);
         self.limiters.keep_current(view);
+        self.budgets.keep_current(view);
         self.refusals.keep_current(view);
     }
 

@@ -23,3 +23,6 @@ pub mod telemetry;
 pub mod verification;
 
 pub use causeway_secrets as secrets;
+
+#[cfg(test)]
+mod size_tests;

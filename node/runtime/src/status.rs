@@ -1,22 +1,26 @@
 //! Current state of partitions and streams, for users and metrics: one gauge per running partition, and one condition
 //! per stream.
 
+pub mod changes;
 pub mod node;
 mod others;
+mod reading;
+pub mod report;
 pub mod survey;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use causeway_core::ids::{Epoch, NodeId, StreamId, Timestamp};
 use causeway_core::partition::PartitionId;
 use causeway_core::run_state::{Condition, RunState};
-use causeway_replication::gauge::{PartitionFigures, PartitionGauge, ReadPath};
+use causeway_replication::gauge::{GaugeChanges, PartitionFigures, PartitionGauge, ReadPath};
+
+use self::reading::Borrowed;
+use crate::status::others::{Ownerships, PeerStatus};
 
 pub use crate::status::others::Silence;
-use crate::status::others::{Ownerships, PeerStatus};
 
 /// All gauges of this node, and the conditions of whole streams.
 #[derive(Debug, Default)]
@@ -32,6 +36,7 @@ pub struct StatusBoard {
     /// Other nodes. Shared between the board of this node and its overview.
     peers: Arc<RwLock<BTreeMap<NodeId, PeerStatus>>>,
     ownerships: RwLock<Ownerships>,
+    changes: Arc<changes::ByStream>,
 }
 
 /// Metrics by partition.
@@ -53,7 +58,12 @@ impl StatusBoard {
     /// Returns the gauge of a partition. Created by the first call, kept until [`Self::remove`].
     pub fn partition(&self, id: &PartitionId, epoch: Epoch, now: Timestamp) -> Arc<PartitionGauge> {
         let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
-        let gauge = partitions.entry(id.clone()).or_insert_with(|| Arc::new(PartitionGauge::new(epoch, now)));
+        let gauge = partitions.entry(id.clone()).or_insert_with(|| {
+            let mut gauge = PartitionGauge::new(epoch, now);
+            gauge.changes = self.changes.of(id.stream);
+
+            Arc::new(gauge)
+        });
         gauge.set_epoch(epoch);
         Arc::clone(gauge)
     }
@@ -64,66 +74,46 @@ impl StatusBoard {
         self.partitions.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 
+    /// Gauges of this node that a function selects.
+    pub fn gauges(&self, selects: impl Fn(&PartitionGauge) -> bool) -> Vec<(PartitionId, Arc<PartitionGauge>)> {
+        let gauges = self.partitions.read().unwrap_or_else(PoisonError::into_inner);
+        gauges.iter().filter(|(_, gauge)| selects(gauge)).map(|(id, gauge)| (id.clone(), Arc::clone(gauge))).collect()
+    }
+
     /// Drops a partition that was deleted or moved away.
     pub fn remove(&self, id: &PartitionId) {
-        self.partitions.write().unwrap_or_else(PoisonError::into_inner).remove(id);
+        if let Some(gauge) = self.partitions.write().unwrap_or_else(PoisonError::into_inner).remove(id) {
+            gauge.changes.note_condition();
+        }
     }
 
     /// Creates a board that shows this node and the reports of other nodes.
     #[must_use]
     pub fn overview(self: &Arc<Self>) -> Self {
-        Self { own: Some(Arc::clone(self)), peers: Arc::clone(&self.peers), ..Self::default() }
+        let (peers, changes) = (Arc::clone(&self.peers), Arc::clone(&self.changes));
+        Self { own: Some(Arc::clone(self)), peers, changes, ..Self::default() }
     }
 
     /// Metrics of all partitions of this node, or of all nodes in an overview. If two nodes report the same partition
     /// during a move, the later ownership counts.
     #[must_use]
     pub fn partitions(&self) -> Figures {
-        self.partitions_in(&(Bound::Unbounded, Bound::Unbounded))
+        owned(self.read().all())
     }
 
     /// Like [`Self::partitions`], for one stream.
     #[must_use]
     pub fn partitions_of(&self, stream: StreamId) -> Figures {
-        let next = stream.0.checked_add(1).map(|next| PartitionId::first_of(StreamId(next)));
-        self.partitions_in(&(
-            Bound::Included(PartitionId::first_of(stream)),
-            next.map_or(Bound::Unbounded, Bound::Excluded),
-        ))
-    }
-
-    fn partitions_in(&self, range: &(Bound<PartitionId>, Bound<PartitionId>)) -> Figures {
-        let gauges = self.partitions.read().unwrap_or_else(PoisonError::into_inner);
-        let mut all: Figures = gauges.range(range.clone()).map(|(id, gauge)| (id.clone(), self.seen(gauge))).collect();
-        drop(gauges);
-        let Some(own) = &self.own else { return all };
-        all.extend(own.partitions_in(range));
-        for peer in self.peers.read().unwrap_or_else(PoisonError::into_inner).values() {
-            let PeerStatus::Reported(figures) = peer else { continue };
-            for (id, figures) in figures.range(range.clone()) {
-                if all.get(id).is_none_or(|known| known.epoch < figures.epoch) {
-                    all.insert(id.clone(), figures.clone());
-                }
-            }
-        }
-        all
-    }
-
-    /// Metrics of a gauge. If the relay of the source no longer reports its status, the source counts as unavailable,
-    /// unless the relay has answered a read since.
-    fn seen(&self, gauge: &PartitionGauge) -> PartitionFigures {
-        let figures = gauge.figures();
-        let Some(ReadPath::Relay(relay)) = figures.read_path.filter(|_| figures.runs) else { return figures };
-        match self.silence(relay).filter(|silence| !gauge.answered_since(silence.at)) {
-            Some(silence) => figures.without_source(&self.node_name(relay), silence.since),
-            None => figures,
-        }
+        owned(self.read().of(stream))
     }
 
     /// Sets the condition of a whole stream, for example a missing topic or an unreachable instance, or clears it. With
     /// the state `running`, it is only a note and the stream continues. The time of a note is that of the last check.
     pub fn set_stream(&self, id: StreamId, condition: Option<Condition>) {
         let mut streams = self.streams.write().unwrap_or_else(PoisonError::into_inner);
+        if condition.is_some() || streams.contains_key(&id) {
+            self.changes.note(id, GaugeChanges::note_condition);
+        }
         match condition {
             None => {
                 streams.remove(&id);
@@ -168,6 +158,9 @@ impl StatusBoard {
     }
 }
 
+fn owned(figures: Borrowed<'_>) -> Figures {
+    figures.into_iter().map(|(id, figures)| (id.clone(), figures.into_owned())).collect()
+}
 #[cfg(test)]
 #[path = "status/tests.rs"]
 mod tests;

@@ -139,6 +139,7 @@ impl Keeping {
         let Some(found) = found.filter(|_| is_steady(&now) && epoch(&now) == epoch(&view)) else { return Ok(read) };
         if let Some(gauge) = self.board.gauge(id) {
             gauge.verified().add(found.findings.compared, found.newest.map(Timestamp), found.findings.each());
+            gauge.changes.note_counters();
         }
         if found.findings.count() > 0 {
             let (stream, epoch) = (view.stream_name_of(id).map(ToString::to_string), epoch(&view).unwrap_or_default());

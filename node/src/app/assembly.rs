@@ -148,7 +148,7 @@ impl Assembly {
         }
         let region = config.node.region.clone();
         let instances = Arc::new(ClientPool::new(cluster.watch(), Arc::clone(&secrets), config.connection, region));
-        let rates = Arc::new(RateHistory::new());
+        let rates = Arc::new(RateHistory::without_points());
         let everywhere = Everywhere { board: Arc::new(board.overview()), rates: Arc::new(RateHistory::new()), nodes };
         let links = Arc::new(LinkBoard::default());
         let scraper = Scraper {

@@ -3,14 +3,16 @@
 //! After an interruption, the lease takes effect only once the local state includes everything that was committed when
 //! it was granted. So the node knows which partitions have moved to other nodes meanwhile.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_cluster::{Error, Group, LeaseGrant, clock};
 use causeway_replication::lease::{Lease, LeaseKeeper, MARGIN};
 use causeway_runtime::debounce::Debounce;
 use causeway_runtime::tasks::{Tasks, table};
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::runtime::Builder;
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// Interval between requests while none succeeds.
@@ -18,6 +20,9 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// Timeout for returning the lease. Without it, the other nodes wait until the lease expires.
 const GIVE_BACK: Duration = Duration::from_secs(1);
+
+/// Time for which the node's own thread may be busy. After that the lease is left to expire, so that others take over.
+const STUCK: Duration = Duration::from_secs(10);
 
 /// Background task that renews the lease.
 pub(super) struct LeaseRenewer {
@@ -36,6 +41,7 @@ impl LeaseRenewer {
         faults: mpsc::Sender<crate::app::Error>,
     ) -> Self {
         let (stop, stopped) = watch::channel(false);
+        let keeper = Arc::new(Mutex::new(keeper));
         let holding = tasks.spawn(table::LEASE_RENEWAL, hold(group, introduced, keeper, stopped, faults));
         Self { stop, holding }
     }
@@ -57,22 +63,20 @@ pub(super) fn keeper() -> (LeaseKeeper, Lease) {
 async fn hold(
     group: Group,
     introduced: impl Future<Output = Result<(), crate::app::Error>>,
-    mut keeper: LeaseKeeper,
+    keeper: Arc<Mutex<LeaseKeeper>>,
     mut stop: watch::Receiver<bool>,
     faults: mpsc::Sender<crate::app::Error>,
 ) {
-    let holding = async {
-        match introduced.await {
-            Ok(()) => renew(&group, &mut keeper).await,
-            // If the channel is full, the node is already ending.
-            Err(error) => drop(faults.try_send(error)),
-        }
+    let introduced = tokio::select! {
+        _ = stop.wait_for(|stop| *stop) => None,
+        introduced = introduced => Some(introduced),
     };
-    tokio::select! {
-        _ = stop.wait_for(|stop| *stop) => {}
-        () = holding => return,
+    match introduced {
+        // If the channel is full, the node is already ending.
+        Some(Err(error)) => return drop(faults.try_send(error)),
+        Some(Ok(())) if !renew_until(&mut stop, group.clone(), Arc::clone(&keeper)).await => return,
+        _ => keeper.lock().await.revoke(),
     }
-    keeper.revoke();
     let giving_back = async {
         // A leader accepts only leases that it has granted itself, and this one may be new. The lease granted here is
         // not used.
@@ -86,10 +90,34 @@ async fn hold(
     }
 }
 
-async fn renew(group: &Group, keeper: &mut LeaseKeeper) {
+/// Renews on a thread of its own, because one pass over a hundred thousand partitions can outlast a lease. Returns
+/// false if that thread has failed.
+async fn renew_until(stop: &mut watch::Receiver<bool>, group: Group, keeper: Arc<Mutex<LeaseKeeper>>) -> bool {
+    let (pulse, mut pulses) = watch::channel(Instant::now());
+    let mut renewing = spawn_blocking(move || {
+        let (mut keeper, last_pulse) = (keeper.blocking_lock(), pulses.clone());
+        Builder::new_current_thread().enable_time().build().map(|runtime| {
+            runtime.block_on(async {
+                tokio::select! {
+                    _ = pulses.wait_for(|_| false) => {}
+                    () = renew(&group, &mut keeper, last_pulse) => {}
+                }
+            })
+        })
+    });
+    loop {
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => return true,
+            _ = &mut renewing => return false,
+            () = tokio::time::sleep(STUCK / 10) => pulse.send_modify(|at| *at = Instant::now()),
+        }
+    }
+}
+
+async fn renew(group: &Group, keeper: &mut LeaseKeeper, mut pulses: watch::Receiver<Instant>) {
     let (terms, clock) = (group.lease_terms(), clock::system());
     let mut warning = MissingLeaseWarning::default();
-    loop {
+    while pulses.wait_for(|pulse| pulse.elapsed() < STUCK).await.is_ok() {
         let asked = Instant::now();
         let answer = timeout(terms.length, group.lease()).await;
         let again = match answer {

@@ -24,11 +24,8 @@ pub(super) async fn report(cluster: Group, board: Arc<StatusBoard>, rates: Arc<R
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let running = board.partitions().into_iter().filter(|(_, figures)| figures.runs).map(|(id, _)| id);
-        let loads = busiest(running.filter_map(|id| {
-            let bytes = rates.partition_rates(&id)?.written_bytes;
-            Some((id, bytes))
-        }));
+        let busy = rates.busy_partitions(LEAST_BYTES_PER_SECOND).into_iter();
+        let loads = busiest(busy.filter(|(id, _)| board.gauge(id).is_some_and(|gauge| gauge.figures().runs)));
         if let Err(error) = cluster.report_loads(loads).await {
             tracing::debug!(%error, "loads were not reported");
         }

@@ -5,19 +5,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Arc, Weak};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use causeway_cluster::{Figures, Group};
 use causeway_core::ids::{NodeId, Timestamp};
-use causeway_core::partition::PartitionId;
 use causeway_replication::clock;
-use causeway_replication::gauge::PartitionFigures;
-use causeway_runtime::status::node::{NodeBoard, NodeReport};
+use causeway_runtime::status::node::NodeBoard;
+use causeway_runtime::status::report::{Report, ReportWriter};
 use causeway_runtime::status::{Silence, StatusBoard};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, sleep_until};
 
 /// Interval between requests to a node.
@@ -30,21 +29,13 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// [`REQUEST_TIMEOUT`], so a single late reply changes nothing, but two missing ones do.
 const STALE: Duration = Duration::from_secs(3);
 
-/// Status that a node sends to others. Includes the names of its fields, so that nodes of different releases understand
-/// each other.
-#[derive(Serialize, Deserialize)]
-struct Reported {
-    node: NodeReport,
-    partitions: Vec<(PartitionId, PartitionFigures)>,
-}
-
 /// Returns a function that encodes the status of this node. Holds `nodes` weakly, so that the server for other nodes
 /// does not keep it alive.
 pub(super) fn reported(board: Arc<StatusBoard>, nodes: Weak<NodeBoard>) -> Figures {
-    Arc::new(move || {
+    let writer = Mutex::new(ReportWriter::new(RandomState::new().hash_one(())));
+    Arc::new(move |known| {
         let Some(nodes) = nodes.upgrade() else { return Vec::new() };
-        let reported = Reported { node: nodes.own(), partitions: board.partitions().into_iter().collect() };
-        serde_json::to_vec(&reported).unwrap_or_default()
+        writer.lock().unwrap_or_else(PoisonError::into_inner).write(nodes.own(), &board, known)
     })
 }
 
@@ -54,7 +45,7 @@ pub(super) async fn ask(cluster: Group, overview: Arc<StatusBoard>, nodes: Arc<N
     overview.forget_all();
     nodes.forget_others();
     let others = || cluster.peers().into_keys().collect();
-    let figures_of = |node| cluster.figures_of(node, REQUEST_TIMEOUT);
+    let figures_of = |node, known| cluster.figures_of(node, known, REQUEST_TIMEOUT);
     Peers { overview, nodes, heard: BTreeMap::new() }.ask(others, figures_of).await;
 }
 
@@ -74,11 +65,13 @@ struct Heard {
     asked: bool,
     /// True if the node is shown as silent.
     silent: bool,
+    /// Version of the report that is shown, or 0.
+    version: u64,
 }
 
 impl Heard {
-    fn now(asked: bool) -> Self {
-        Self { at: Instant::now(), since: clock::now(), asked, silent: false }
+    fn now(version: u64) -> Self {
+        Self { at: Instant::now(), since: clock::now(), asked: false, silent: false, version }
     }
 
     /// Time at which the status is too old; none if the node is already shown as silent.
@@ -91,9 +84,9 @@ impl Peers {
     async fn ask<E: Display>(
         mut self,
         others: impl Fn() -> Vec<NodeId>,
-        figures_of: impl AsyncFn(NodeId) -> Result<Vec<u8>, E>,
+        figures_of: impl AsyncFn(NodeId, u64) -> Result<Vec<u8>, E>,
     ) {
-        let one = async |node| (node, figures_of(node).await);
+        let one = async |(node, known)| (node, figures_of(node, known).await);
         let mut asking = FuturesUnordered::new();
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -108,7 +101,7 @@ impl Peers {
     }
 
     /// Nodes to poll now: all without a request in flight. Forgets nodes that have been removed.
-    fn due(&mut self, others: Vec<NodeId>) -> Vec<NodeId> {
+    fn due(&mut self, others: Vec<NodeId>) -> Vec<(NodeId, u64)> {
         let Self { overview, nodes, heard } = self;
         heard.retain(|node, _| {
             let keep = others.contains(node);
@@ -118,21 +111,23 @@ impl Peers {
             }
             keep
         });
-        let is_due = |node: &NodeId| {
-            let known = heard.entry(*node).or_insert_with(|| Heard::now(false));
-            !std::mem::replace(&mut known.asked, true)
+        let if_due = |node| {
+            let known = heard.entry(node).or_insert_with(|| Heard::now(0));
+            (!std::mem::replace(&mut known.asked, true)).then_some((node, known.version))
         };
-        others.into_iter().filter(is_due).collect()
+        others.into_iter().filter_map(if_due).collect()
     }
 
     fn note<E: Display>(&mut self, node: NodeId, answer: Result<Vec<u8>, E>) {
         let Some(heard) = self.heard.get_mut(&node) else { return };
         heard.asked = false;
-        match answer.map(|bytes| serde_json::from_slice::<Reported>(&bytes)) {
+        match answer.map(|bytes| Report::decode(&bytes)) {
             Ok(Ok(reported)) => {
-                *heard = Heard::now(false);
-                self.overview.heard(node, reported.partitions.into_iter().collect());
-                self.nodes.set(node, Some(reported.node));
+                let version = reported.version;
+                if let Some(status) = self.overview.take_report(node, reported) {
+                    *heard = Heard::now(version);
+                    self.nodes.set(node, Some(status));
+                }
             }
             Ok(Err(error)) => tracing::debug!(%node, %error, "its figures are not understood"),
             Err(error) => tracing::debug!(%node, %error, "its figures are not known"),
@@ -143,7 +138,7 @@ impl Peers {
         let now = Instant::now();
         for (node, heard) in &mut self.heard {
             if heard.stale_at().is_some_and(|stale| stale <= now) {
-                heard.silent = true;
+                (heard.silent, heard.version) = (true, 0);
                 self.overview.unheard(*node, Silence { since: heard.since, at: heard.at });
                 self.nodes.set(*node, None);
             }
@@ -158,6 +153,8 @@ mod tests {
 
     use tokio::time::{sleep, timeout};
 
+    use causeway_runtime::status::node::NodeReport;
+
     use super::*;
 
     const TALKS: NodeId = NodeId(2);
@@ -166,7 +163,7 @@ mod tests {
     fn figures(term: u64) -> Vec<u8> {
         let mut node = NodeReport::default();
         node.figures.term = term;
-        serde_json::to_vec(&Reported { node, partitions: Vec::new() }).unwrap()
+        ReportWriter::new(1).write(node, &StatusBoard::default(), None)
     }
 
     fn boards() -> (Arc<StatusBoard>, Arc<NodeBoard>) {
@@ -187,7 +184,7 @@ mod tests {
     async fn a_node_that_stands_still_is_silent_after_three_seconds_and_ages_nobody_else() {
         let boards = boards();
         let (began, asked) = (Instant::now(), Cell::new(0));
-        let answers = async |node: NodeId| {
+        let answers = async |node: NodeId, _| {
             if node == STANDS_STILL && began.elapsed() >= INTERVAL * 10 {
                 return late().await;
             }
@@ -221,7 +218,7 @@ mod tests {
     async fn one_late_answer_makes_nobody_silent_and_who_talks_again_is_shown_again() {
         let boards = boards();
         let asked = Cell::new(0_u32);
-        let answers = async |_: NodeId| -> Result<Vec<u8>, Infallible> {
+        let answers = async |_: NodeId, _| -> Result<Vec<u8>, Infallible> {
             asked.set(asked.get() + 1);
             match asked.get() {
                 3 => sleep(REQUEST_TIMEOUT - Duration::from_millis(10)).await,

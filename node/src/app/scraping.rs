@@ -62,6 +62,7 @@ impl Scraper {
             everywhere: &self.everywhere,
             history: &self.rates,
             networks: &self.instances.limiters.tallies(),
+            requests: &self.instances.budgets.requests(),
             raft: Some(&raft),
             member: Some(member),
             now: clock::now(),

@@ -6,23 +6,20 @@ use causeway_api::expected::reworded;
 use causeway_api::link::{
     CreateLink, GroupList, LinkPlan, LinkView, MappingSettings, PolicySettings, SelectionSettings,
 };
-use causeway_core::format::{counted, or_unknown, rate, seconds, seconds_or_unknown, time};
-use causeway_core::link::{Direction, Pattern};
-use causeway_core::settings_sync::SettingsSync;
+use causeway_core::format::{or_unknown, rate, seconds_or_unknown};
+use causeway_core::link::Direction;
 use serde_json::{Value, json};
 
+use super::link_show;
 use crate::cli::args::Format;
 use crate::cli::args::link::{CreateLinkArguments, LinkCommand, SelectionOptions, UpdateLinkArguments};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::{WORK_TIMEOUT, segment};
 use crate::cli::language::own;
-use crate::cli::parse::start_text;
 use crate::cli::rule::rule_text;
-use crate::cli::stream_text::{done, effects, query, shown, word};
+use crate::cli::stream_text::{done, effects, query, shown};
 use crate::cli::table::{Cell, Column, Table};
-use crate::cli::{
-    Session, link_clients, link_drift, link_drill, link_limit, link_operation, link_queues, readiness, verify_whole,
-};
+use crate::cli::{Session, link_clients, link_drift, link_drill, link_operation, link_queues, readiness, verify_whole};
 
 /// Executes the command.
 ///
@@ -33,7 +30,7 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         LinkCommand::Create(arguments) => create(session, *arguments),
         LinkCommand::Update(arguments) => update(session, *arguments),
         LinkCommand::List => list(session),
-        LinkCommand::Show { name } => show(session, &name),
+        LinkCommand::Show { name, all } => link_show::show(session, &name, all),
         LinkCommand::Verify { name, whole } => verify_whole::link(session, &name, &whole),
         LinkCommand::RetireQueues(arguments) => link_queues::execute(session, &arguments),
         LinkCommand::Pause { name, change } => set(session, &name, "pause", change.dry_run),
@@ -319,44 +316,6 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
-    let answer = session.api.get(&path(name))?;
-    if session.format == Format::Json {
-        session.screen.json(&answer);
-        return Ok(Exit::Done);
-    }
-    let link: LinkView = session.api.read(&answer)?;
-    for (title, text) in details(&link) {
-        session.screen.field(title, 12, &text);
-    }
-    let mut table = Table::new(vec![
-        Column::left("TOPIC"),
-        Column::left("STATE"),
-        Column::left("AS"),
-        Column::left("STREAM"),
-        Column::right("LAG"),
-        Column::right("RPO"),
-        Column::left("WHY").wrapped(),
-    ]);
-    for stream in streams(session, link.name.as_str())? {
-        let (word, tone) = shown(&stream.condition);
-        table.row(vec![
-            format!("{}/{}", stream.source.instance, stream.source.topic).into(),
-            Cell::toned(word, tone),
-            stream.target.topic.into(),
-            stream.name.to_string().into(),
-            or_unknown(stream.figures.lag_messages).into(),
-            own(seconds_or_unknown(stream.figures.rpo_seconds)).into(),
-            own(stream.condition.why.unwrap_or_default()).into(),
-        ]);
-    }
-    if !table.is_empty() {
-        session.screen.line("");
-        session.screen.table(&table);
-    }
-    Ok(Exit::Done)
-}
-
 fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     let answer = session.api.get_within(&format!("{}/groups", path(name)), WORK_TIMEOUT)?;
     if session.format == Format::Json {
@@ -389,81 +348,6 @@ fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     }
     session.screen.table(&table);
     Ok(Exit::Done)
-}
-
-/// Settings and state of a link, as titles and texts.
-fn details(link: &LinkView) -> Vec<(&'static str, String)> {
-    let joined = |patterns: &[Pattern]| patterns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let (state, figures) = (shown(&link.condition).0, &link.figures);
-    let why = link.condition.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let (rpo, lag) = (seconds_or_unknown(figures.rpo_seconds), or_unknown(figures.lag_messages));
-    let mut rows = vec![
-        ("link", format!("{} from {} to {}, {}", link.name, link.source, link.target, word(&link.direction))),
-        ("state", format!("{state} since {}{why}", time(link.condition.since))),
-        (
-            "data",
-            format!("RPO {rpo}, lag {lag} over {}", {
-                counted(u64::try_from(figures.partitions).unwrap_or(u64::MAX), "queue")
-            }),
-        ),
-        ("topics", joined(&link.topics.include)),
-    ];
-    if link.direction == Direction::OneWay {
-        rows.insert(2, ("producers", format!("at {}", link.primary)));
-    }
-    if link.both_ways_since.is_some() {
-        rows.insert(3, ("back", format!("what is produced at {} is copied to {} as well", link.target, link.source)));
-    }
-    if link.undecided {
-        let other = if link.primary == link.source { &link.target } else { &link.source };
-        let decide = format!("causeway link divergence {}", link.name);
-        rows.push(("undecided", format!("messages that only {other} has since a failover; action needed: {decide}")));
-    }
-    rows.extend(link.operation.as_ref().map(|operation| ("operation", link_operation::line(operation))));
-    rows.extend(link.fences.iter().map(|(instance, users)| {
-        let users = users.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        ("fence", format!("{users} may not send to {instance} until producers come back"))
-    }));
-    if !link.topics.exclude.is_empty() {
-        rows.push(("without", joined(&link.topics.exclude)));
-    }
-    for (title, groups) in [("groups", &link.groups), ("dead letter", &link.dead_letters)] {
-        let Some(groups) = groups else { continue };
-        let kept = if groups.include.is_empty() { "none".to_owned() } else { joined(&groups.include) };
-        let without =
-            if groups.exclude.is_empty() { String::new() } else { format!(" without {}", joined(&groups.exclude)) };
-        rows.push((title, format!("{kept}{without}")));
-    }
-    if let Some(objective) = link.objective {
-        let parts = [("RPO", objective.rpo_seconds), ("RTO", objective.rto_seconds)].into_iter();
-        let parts = parts.filter_map(|(what, limit)| Some(format!("{what} {}", seconds(f64::from(limit?)))));
-        rows.push(("objective", parts.collect::<Vec<_>>().join(", ")));
-    }
-    if let Some(rule) = link.failover_rule.and_then(|rule| rule.into_rule()) {
-        let (after, loss) = (seconds(rule.after_seconds.into()), seconds(rule.maximum_loss_seconds.into()));
-        rows.push(("failover", format!("by itself after {after}, if at most {loss} are lost")));
-    }
-    rows.extend(link_limit::rows(link));
-    let synced = match link.sync_settings.unwrap_or_default() {
-        SettingsSync::None => None,
-        SettingsSync::Settings => Some("settings of topics and groups"),
-        SettingsSync::Users => Some("settings, users and rights"),
-        SettingsSync::UsersWithoutTls => Some("settings, users and rights, also without TLS"),
-    };
-    rows.extend(synced.map(|what| ("synced", what.to_owned())));
-    rows.push(("start", start_text(link.start)));
-    rows.extend(link.policies.iter().map(|policy| ("policy", format!("for {}", joined(&policy.topics)))));
-    rows.extend(link.left_out.iter().map(|(topic, why)| ("left out", format!("{topic}: {why}"))));
-    rows.extend(link.gone.iter().map(|topic| ("gone", format!("{topic} does not exist any more; its copy stays"))));
-    if let Some(differences) = link.differences.filter(|count| *count > 0) {
-        let settings = counted(u64::try_from(differences).unwrap_or(u64::MAX), "setting");
-        rows.push(("drift", format!("{settings} with another value: causeway link drift {}", link.name)));
-    }
-    rows.iter_mut().for_each(|(_, words)| *words = own(&*words));
-    if !link.about.description.is_empty() {
-        rows.push(("about", link.about.description.clone()));
-    }
-    rows
 }
 
 #[cfg(test)]

@@ -56,6 +56,7 @@ pub fn resolve(draft: &Draft, faults: &mut Vec<Fault>) -> Option<NodeConfig> {
             request_timeout: values.milliseconds("connection.request_timeout_ms"),
             unacknowledged: values.milliseconds("connection.tcp_user_timeout_ms"),
             send_connections: values.size("connection.send_connections"),
+            admin_requests_per_second: values.small("connection.admin_requests_per_second"),
         },
         replication: replication::resolve(&mut values),
         history: HistorySettings {

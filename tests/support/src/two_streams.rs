@@ -70,7 +70,7 @@ pub fn orders() -> Stream {
 }
 
 pub fn partition() -> Partition {
-    two_streams().partitions.into_values().next().unwrap()
+    two_streams().partitions.values().next().unwrap().clone()
 }
 
 pub fn partition_at(source_next: i64) -> Partition {
@@ -166,6 +166,16 @@ fn linked(topics: &[&str]) -> Replica {
         let end = |instance: &str| Endpoint { instance: name(instance), topic: topic.to_owned() };
         let found = FoundTopic { topic: topic.to_owned(), source: end("qingdao"), target: end("hohhot") };
         replica.apply(Command::FollowTopic { link, found });
+    }
+    replica
+}
+
+/// Like [`with_a_link`], with so many topics `t0`, `t1` and so on, of one partition each.
+pub fn with_topics(count: usize) -> Replica {
+    let topics: Vec<String> = (0..count).map(|number| format!("t{number}")).collect();
+    let mut replica = linked(&Vec::from_iter(topics.iter().map(String::as_str)));
+    for stream in replica.state.clone().streams_of_link(&name("dr")) {
+        replica.own(stream.id, 0);
     }
     replica
 }

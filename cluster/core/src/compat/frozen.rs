@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::shared_map::SharedMap;
+
 /// A stored form of the live type `Live` whose bytes never change.
 ///
 /// No live struct or enum implements this, so a frozen form that contains one does not compile.
@@ -164,6 +166,16 @@ impl<FK: Frozen<K>, FV: Frozen<V>, K: Ord, V> Frozen<BTreeMap<K, V>> for Map<FK,
     }
 
     fn thaw(self) -> BTreeMap<K, V> {
+        self.into_iter().map(|(key, value)| (key.thaw(), value.thaw())).collect()
+    }
+}
+
+impl<FK: Frozen<K>, FV: Frozen<V>, K: Ord + Clone, V: Clone> Frozen<SharedMap<K, V>> for Map<FK, FV> {
+    fn freeze(live: &SharedMap<K, V>) -> Option<Self> {
+        live.iter().map(|(key, value)| Some((FK::freeze(key)?, FV::freeze(value)?))).collect()
+    }
+
+    fn thaw(self) -> SharedMap<K, V> {
         self.into_iter().map(|(key, value)| (key.thaw(), value.thaw())).collect()
     }
 }

@@ -82,7 +82,8 @@ impl Cluster {
         for command in commands {
             self.apply(command);
         }
-        for (partition, is) in self.state.partitions.clone() {
+        for (partition, is) in &self.state.partitions.clone() {
+            let partition = partition.clone();
             if let (Some(node), Some(_)) = (is.owner.filter(|owner| lets_go.contains(owner)), is.moving_to) {
                 self.apply(Command::Release { partition, node, epoch: is.epoch, checkpoint: None, settled: true });
             }
@@ -254,7 +255,7 @@ fn a_move_to_a_dead_node_is_cancelled_or_redirected() {
     cluster.stream("orders", 1, 1);
     let both = conditions(&[Liveness::Up, Liveness::Up], &BTreeMap::new());
     cluster.settle(&both);
-    let (partition, is) = cluster.state.partitions.first_key_value().map(|(id, is)| (id.clone(), is.clone())).unwrap();
+    let (partition, is) = cluster.state.partitions.iter().next().map(|(id, is)| (id.clone(), is.clone())).unwrap();
     let owner = is.owner.unwrap();
     let other = NodeId(3 - owner.0);
     cluster.apply(Command::Move { partition: partition.clone(), epoch: is.epoch, to: other });

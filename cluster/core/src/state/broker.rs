@@ -103,7 +103,7 @@ impl State {
             })
             .collect();
         let is_new = |broker: &str| !renamed.contains_key(broker) && renamed.values().any(|now| *now == broker);
-        for (id, partition) in &mut self.partitions {
+        for (id, partition) in self.partitions.iter_mut() {
             let (is_source, is_target) = ends.get(&id.stream).copied().unwrap_or_default();
             let source = renamed.get(partition.source_broker(id)).copied().filter(|_| is_source);
             if is_source && is_new(partition.source_broker(id)) {

@@ -8,7 +8,6 @@ use crate::command::GroupOffsets;
 use crate::group_offset::{MAXIMUM_GROUP_OFFSETS, MAXIMUM_GROUP_OFFSETS_PER_COMMAND, WrittenOffset};
 use crate::ids::{NodeId, StreamId};
 use crate::outcome::{Limit, Outcome, Refusal};
-use crate::partition::PartitionId;
 
 impl State {
     /// Accepts or rejects the offsets of each partition on their own: only its current owner writes them. If there are
@@ -18,8 +17,13 @@ impl State {
         if written.iter().map(|written| written.offsets.len()).sum::<usize>() > maximum {
             return Err(Refusal::LimitReached { what: Limit::GroupOffsets, maximum });
         }
-        let all: usize = self.partitions.values().map(|partition| partition.group_offsets.len()).sum();
-        let mut room = MAXIMUM_GROUP_OFFSETS.saturating_sub(all);
+        let adds = |GroupOffsets { partition, offsets, .. }: &GroupOffsets| {
+            let known = self.partitions.get(partition).map(|partition| &partition.group_offsets);
+            known.is_some_and(|known| offsets.keys().any(|group| !known.contains_key(group)))
+        };
+        // Counting goes through all partitions, and only new offsets need room.
+        let all = || self.partitions.values().map(|partition| partition.group_offsets.len()).sum();
+        let mut room = if written.iter().any(adds) { MAXIMUM_GROUP_OFFSETS.saturating_sub(all()) } else { 0 };
         let mut refused = 0;
         for GroupOffsets { partition, epoch, offsets } in written {
             let partition = self.partitions.get_mut(partition);
@@ -33,8 +37,8 @@ impl State {
 
     /// Removes the written offsets of a stream that no longer belongs to a link.
     pub(super) fn forget_group_offsets(&mut self, stream: StreamId) {
-        let partitions = self.partitions.range_mut(PartitionId::first_of(stream)..);
-        for (_, partition) in partitions.take_while(|(id, _)| id.stream == stream) {
+        for id in self.partition_ids(stream) {
+            let Some(partition) = self.partitions.get_mut(&id) else { continue };
             partition.group_offsets = Arc::default();
         }
     }

@@ -178,7 +178,8 @@ impl State {
         // The link was deleted or changed during discovery.
         let link = self.link_by_id(id).filter(|link| link.spec.selects(&found.topic));
         let Some(link) = link.cloned() else { return Ok(Outcome::Done) };
-        if self.streams_of_link(&link.spec.name).any(|stream| stream.spec.source == found.source) {
+        let readers = self.streams_reading(&found.source);
+        if readers.iter().filter_map(|stream| stream.link.as_ref()).any(|member| member.link == link.spec.name) {
             return Ok(Outcome::Done);
         }
         let name = link.stream_name(found, |name| self.streams.contains_key(name));

@@ -57,7 +57,7 @@ impl State {
             ..admitted(spec, MemberRole::Voter, at)
         };
         self.nodes.insert(id, node);
-        for partition in self.partitions.values_mut().filter(|partition| partition.owner == Some(id)) {
+        for partition in self.partitions.values_mut_if(|partition| partition.owner == Some(id)) {
             partition.start_epoch();
         }
     }
@@ -198,7 +198,7 @@ impl State {
     fn forget(&mut self, id: NodeId) {
         let gone = self.nodes.remove(&id);
         self.end_token(gone.and_then(|node| node.admitted_by));
-        for partition in self.partitions.values_mut().filter(|partition| partition.moving_to == Some(id)) {
+        for partition in self.partitions.values_mut_if(|partition| partition.moving_to == Some(id)) {
             partition.moving_to = None;
         }
     }

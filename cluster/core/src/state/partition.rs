@@ -31,7 +31,7 @@ impl State {
             stream.spec.mapping != QueueMapping::SameQueue && stream.spec.start == StartPosition::Latest;
         let begins_as_said = is_first_discovery && !scatters_from_latest;
         let start = if begins_as_said { stream.spec.start } else { start_of_late_queues(stream) };
-        let (generation, lanes) = (stream.generation, lanes_of(stream, new));
+        let (name, generation, lanes) = (stream.spec.name.clone(), stream.generation, lanes_of(stream, new));
         let renamed: BTreeSet<QueuePart> = self
             .partitions_of(id)
             .filter(|(_, partition)| partition.queue.broker.is_some())
@@ -40,7 +40,10 @@ impl State {
         let found = new.iter().flat_map(|partition| parts_of(partition, &lanes));
         for (source, target) in found.filter(|(source, _)| !renamed.contains(source)) {
             let (id, broker) = self.name_of_new(id, &source);
-            self.partitions.entry(id).or_insert_with(|| Partition {
+            if self.partitions.contains_key(&id) {
+                continue;
+            }
+            let partition = Partition {
                 generation,
                 target,
                 start,
@@ -60,9 +63,10 @@ impl State {
                 queue: SourceQueue { broker, ..SourceQueue::default() },
                 group_offsets: Arc::default(),
                 extensions: Default::default(),
-            });
+            };
+            self.partitions.insert(id, partition);
         }
-        if let Some(stream) = self.streams.values_mut().find(|stream| stream.id == id) {
+        if let Some(stream) = self.streams.get_mut(&name) {
             stream.lanes = lanes;
         }
         Ok(Outcome::Done)

@@ -66,13 +66,10 @@ impl State {
         if spec.source == spec.target {
             return Err(Refusal::SameTopic);
         }
-        if entry.has_rule_versions() {
-            let others = self.streams.values().filter(|other| other.spec.name != spec.name);
-            let own = self.streams.get(&spec.name);
-            let past = own.map_or(0, Stream::rule_bytes).saturating_add(spec.text_bytes());
-            if others.map(Stream::rule_bytes).fold(past, usize::saturating_add) > MAXIMUM_RULE_BYTES {
-                return Err(Refusal::LimitReached { what: Limit::RuleBytes, maximum: MAXIMUM_RULE_BYTES });
-            }
+        if entry.has_rule_versions()
+            && self.stream_names.rule_bytes(&self.streams).saturating_add(spec.text_bytes()) > MAXIMUM_RULE_BYTES
+        {
+            return Err(Refusal::LimitReached { what: Limit::RuleBytes, maximum: MAXIMUM_RULE_BYTES });
         }
         if entry.version >= 2
             && let Some(twin) = self.duplicate_of(spec)
@@ -85,9 +82,8 @@ impl State {
     /// Another stream between the same topics that certainly copies some of the same messages.
     #[must_use]
     pub fn duplicate_of(&self, spec: &StreamSpec) -> Option<&Name> {
-        let ends = (&spec.source, &spec.target);
-        let others = self.streams.values().map(|other| &other.spec).filter(|other| other.name != spec.name);
-        let mut twins = others.filter(|other| (&other.source, &other.target) == ends);
+        let others = self.streams_reading(&spec.source).into_iter().map(|other| &other.spec);
+        let mut twins = others.filter(|other| other.name != spec.name && other.target == spec.target);
         twins.find(|other| other.surely_overlaps(spec)).map(|twin| &twin.name)
     }
 
@@ -201,7 +197,9 @@ impl State {
 
     pub(super) fn remove_stream(&mut self, name: &Name) -> Result<Outcome, Refusal> {
         let stream = self.streams.remove(name).ok_or_else(|| Refusal::NoSuchStream(name.clone()))?;
-        self.partitions.retain(|partition, _| partition.stream != stream.id);
+        for id in self.partition_ids(stream.id) {
+            self.partitions.remove(&id);
+        }
         Ok(Outcome::Done)
     }
 }

@@ -1,26 +1,76 @@
-//! Finds a stream by its id without a search.
+//! Finds a stream by its id or its source without a search.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use crate::ids::StreamId;
 use crate::name::Name;
+use crate::shared_map::SharedMap;
 use crate::stream::Stream;
+use crate::topic::Endpoint;
 
 /// Cache of the names of streams by their ids, which all copies of a state share. Each answer is checked against the
 /// streams, so its content never changes a result. It is not stored, and not compared.
 #[derive(Clone, Default)]
-pub struct StreamNames(Arc<RwLock<BTreeMap<StreamId, Name>>>);
+pub struct StreamNames {
+    by_id: Arc<RwLock<BTreeMap<StreamId, Name>>>,
+    index: Arc<Mutex<Index>>,
+}
+
+/// What the checks of a new stream need to know about all others.
+#[derive(Default)]
+struct Index {
+    /// The streams that were last asked about.
+    streams: SharedMap<Name, Stream>,
+    by_source: BTreeMap<Endpoint, BTreeSet<Name>>,
+    rule_bytes: usize,
+}
 
 impl StreamNames {
-    pub(super) fn find<'a>(&self, streams: &'a BTreeMap<Name, Stream>, id: StreamId) -> Option<&'a Stream> {
-        let known = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&id).and_then(|name| streams.get(name));
+    /// Streams that read a topic, in the order of their names.
+    pub(super) fn reading<'a>(&self, streams: &'a SharedMap<Name, Stream>, source: &Endpoint) -> Vec<&'a Stream> {
+        self.index(streams).by_source.get(source).into_iter().flatten().filter_map(|name| streams.get(name)).collect()
+    }
+
+    /// Sum of [`Stream::rule_bytes`].
+    pub(super) fn rule_bytes(&self, streams: &SharedMap<Name, Stream>) -> usize {
+        self.index(streams).rule_bytes
+    }
+
+    fn index(&self, streams: &SharedMap<Name, Stream>) -> MutexGuard<'_, Index> {
+        let mut index = self.index.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = std::mem::replace(&mut index.streams, streams.clone());
+        for change in streams.changes_since(&before) {
+            let mut by_id = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
+            if let Some(was) = change.before {
+                by_id.remove(&was.id);
+                index.rule_bytes -= was.rule_bytes();
+                if index
+                    .by_source
+                    .get_mut(&was.spec.source)
+                    .is_some_and(|names| names.remove(change.key) && names.is_empty())
+                {
+                    index.by_source.remove(&was.spec.source);
+                }
+            }
+            if let Some(is) = change.now {
+                by_id.insert(is.id, change.key.clone());
+                index.rule_bytes += is.rule_bytes();
+                index.by_source.entry(is.spec.source.clone()).or_default().insert(change.key.clone());
+            }
+        }
+        index
+    }
+
+    pub(super) fn find<'a>(&self, streams: &'a SharedMap<Name, Stream>, id: StreamId) -> Option<&'a Stream> {
+        let known =
+            self.by_id.read().unwrap_or_else(PoisonError::into_inner).get(&id).and_then(|name| streams.get(name));
         if let Some(stream) = known.filter(|stream| stream.id == id) {
             return Some(stream);
         }
         let (name, stream) = streams.iter().find(|(_, stream)| stream.id == id)?;
-        let mut names = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
         if (streams.len() / 2..streams.len().saturating_mul(2)).contains(&names.len()) {
             names.insert(id, name.clone());
         } else {

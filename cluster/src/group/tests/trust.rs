@@ -60,7 +60,7 @@ async fn a_node_with_the_id_of_another_is_refused() {
     let refused = figures(77, "node-3", at_one).await.unwrap_err();
     assert!(refused.to_string().contains("was never admitted to the cluster"), "the leader knows it: {refused}");
     assert!(figures(2, "node-3", at_two).await.is_err(), "it is called otherwise");
-    assert_eq!(one.group.figures_of(two.group.me(), TIMEOUT).await.unwrap(), [2], "a node of the cluster is heard");
+    assert_eq!(one.group.figures_of(two.group.me(), 0, TIMEOUT).await.unwrap(), [2], "a node of the cluster is heard");
 
     let stranger = posing_as(claiming(77, "node-3"), two.group.me(), "node-2", at_two).await;
     let opening = Opening { body: Bytes::from_static(b"x"), stripe_key: 7, window: 1 };

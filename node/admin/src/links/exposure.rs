@@ -11,7 +11,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::state::State;
 use causeway_dr::summary::{by_link, figures};
-use causeway_runtime::status::survey::StreamSurvey;
+use causeway_runtime::status::survey::survey;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
@@ -31,12 +31,12 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 }
 
 /// Measures the RPO of all links, unless this was done a moment ago.
-pub(crate) fn look(site: &AppState, view: &State, streams: Vec<StreamSurvey<'_>>, now: Timestamp) {
+pub(crate) fn look(site: &AppState, view: &State, now: Timestamp) {
     let mut exposures = site.exposures.lock().unwrap_or_else(PoisonError::into_inner);
     if view.links.is_empty() || !exposures.is_due(now) {
         return;
     }
-    let streams = by_link(streams);
+    let streams = by_link(survey(view, &site.context.board));
     let rpo_seconds = |link: &Link| {
         let own = streams.get(&link.spec.name).map_or(&[][..], Vec::as_slice);
         figures(&site.context.dr(), link, own, now).rpo_seconds

@@ -3,15 +3,18 @@
 //! Updated once per second by the server, never by a request, so that the result does not depend on the frequency of
 //! requests. Limited to 100 events and one note per existing stream.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use causeway_api::status::{CatchUp, EventView};
 use causeway_core::format::approximate;
 use causeway_core::ids::{StreamId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::run_state::{Condition, RunState};
+use causeway_core::state::State;
 use causeway_replication::gauge::PartitionFigures;
-use causeway_runtime::status::survey::{StreamSurvey, seconds_between};
+use causeway_runtime::status::StatusBoard;
+use causeway_runtime::status::changes::StreamChanges;
+use causeway_runtime::status::survey::{StreamSurvey, seconds_between, survey_one};
 
 /// Maximum number of state changes.
 pub const MAXIMUM_EVENTS: usize = 100;
@@ -40,22 +43,28 @@ pub struct Backlog {
 
 #[derive(Debug, Default)]
 pub struct History {
+    changes: StreamChanges,
     notes: BTreeMap<StreamId, Note>,
     events: VecDeque<EventView>,
 }
 
 impl History {
-    /// Updates the history with the current state of all streams.
-    pub fn look(&mut self, streams: &[StreamSurvey<'_>], now: Timestamp) {
-        let present: BTreeSet<StreamId> = streams.iter().map(|stream| stream.committed.id).collect();
-        let gone: Vec<StreamId> = self.notes.keys().filter(|id| !present.contains(id)).copied().collect();
-        for id in gone {
-            if let Some(note) = self.notes.remove(&id) {
+    /// Updates the history with the streams that have changed or catch up.
+    pub fn look(&mut self, view: &State, board: &StatusBoard, now: Timestamp) {
+        let mut due = self.changes.take(view, board).conditions;
+        let catches_up = |note: &Note| note.began.is_some() || note.condition.state == RunState::CatchingUp;
+        due.extend(self.notes.iter().filter(|(_, note)| catches_up(note)).map(|(id, _)| *id));
+        let mut streams = Vec::new();
+        for id in due {
+            if let Some(stream) = view.stream_by_id(id) {
+                streams.push(stream);
+            } else if let Some(note) = self.notes.remove(&id) {
                 self.note_event(event(now, note.name, Some(note.condition.state), None, None));
             }
         }
+        streams.sort_by_key(|stream| &stream.spec.name);
         for stream in streams {
-            self.look_at(stream, now);
+            self.look_at(&survey_one(view, board, stream), now);
         }
     }
 
@@ -205,13 +214,13 @@ mod tests {
     fn only_changes_are_events_and_a_deletion_is_one() {
         let (mut view, board, mut history) = (two_streams(), StatusBoard::default(), History::default());
         for second in 0..5 {
-            history.look(&survey(&view, &board), Timestamp(second));
+            history.look(&view, &board, Timestamp(second));
         }
         assert_eq!(history.events().len(), 2);
         assert!(history.events().iter().all(|event| event.from.is_none()));
         let name = view.streams.keys().next().unwrap().clone();
         view.streams.remove(&name);
-        history.look(&survey(&view, &board), Timestamp(9));
+        history.look(&view, &board, Timestamp(9));
         let newest = history.events().remove(0);
         assert_eq!((newest.at, newest.stream, newest.to), (Timestamp(9), name, None));
     }
@@ -221,12 +230,12 @@ mod tests {
         let (mut view, board, mut history) = (two_streams(), StatusBoard::default(), History::default());
         view.partitions.retain(|id, _| id.source.queue == 0);
         view.streams.retain(|name, _| name.as_str() == "orders");
-        let (id, committed) = view.partitions.first_key_value().unwrap();
+        let (id, committed) = view.partitions.iter().next().unwrap();
         let gauge = board.partition(id, committed.epoch, Timestamp(0));
         gauge.set_condition(RunState::CatchingUp, None, None, Timestamp(0));
         gauge.set_source(0, 1000);
         gauge.set_durable(200, Some(5));
-        history.look(&survey(&view, &board), Timestamp(1_000));
+        history.look(&view, &board, Timestamp(1_000));
         let seen = survey(&view, &board);
         assert_eq!(history.catch_up(&seen[0]).unwrap().eta_seconds, None, "one look shows no pace");
         gauge.set_durable(600, Some(9));
@@ -234,14 +243,14 @@ mod tests {
         for reason in [limit, RestReason::LiveFirst { share_percent: 50 }] {
             gauge.rests.add(&reason, Duration::from_secs(1));
         }
-        history.look(&survey(&view, &board), Timestamp(3_000));
+        history.look(&view, &board, Timestamp(3_000));
         let catch_up = history.catch_up(&survey(&view, &board)[0]).unwrap();
         assert_eq!((catch_up.percent, catch_up.remaining_messages), (Some(50.0), Some(400)));
         assert_eq!(catch_up.eta_seconds, Some(2.0), "400 messages in 2 s");
         assert_eq!(catch_up.copied_up_to, Some(Timestamp(9)));
         assert_eq!(catch_up.slowed_by.as_deref(), Some("live messages go first (share 50 %)"));
         gauge.set_source(600, 3000);
-        history.look(&survey(&view, &board), Timestamp(4_000));
+        history.look(&view, &board, Timestamp(4_000));
         assert_eq!(history.catch_up(&survey(&view, &board)[0]).unwrap().eta_seconds, None, "it grows");
         gauge.set_condition(RunState::Running, None, None, Timestamp(5_000));
         assert_eq!(history.catch_up(&survey(&view, &board)[0]), None);
@@ -251,14 +260,14 @@ mod tests {
     fn a_slow_stream_does_not_change_its_state_with_each_refusal() {
         let (mut view, board, mut history) = (two_streams(), StatusBoard::default(), History::default());
         view.partitions.retain(|id, _| id.source.queue == 0);
-        let (id, committed) = view.partitions.first_key_value().unwrap();
+        let (id, committed) = view.partitions.iter().next().unwrap();
         let gauge = board.partition(id, committed.epoch, Timestamp(0));
         let mut show = |state, is_slow, second| {
             gauge.set_condition(state, None, None, Timestamp(second));
             if is_slow {
                 gauge.set_slow();
             }
-            history.look(&survey(&view, &board), Timestamp(second));
+            history.look(&view, &board, Timestamp(second));
             history.events().len()
         };
         let begun = show(RunState::Running, false, 0);
@@ -273,12 +282,12 @@ mod tests {
     #[test]
     fn events_are_bounded() {
         let (view, board, mut history) = (two_streams(), StatusBoard::default(), History::default());
-        let (id, committed) = view.partitions.first_key_value().unwrap();
+        let (id, committed) = view.partitions.iter().next().unwrap();
         let gauge = board.partition(id, committed.epoch, Timestamp(0));
         for second in 0..300 {
             let state = if second % 2 == 0 { RunState::Blocked } else { RunState::Faulted };
             gauge.set_condition(state, None, None, Timestamp(second));
-            history.look(&survey(&view, &board), Timestamp(second));
+            history.look(&view, &board, Timestamp(second));
         }
         assert_eq!(history.events().len(), MAXIMUM_EVENTS);
         assert_eq!(history.events()[0].at, Timestamp(299));

@@ -109,7 +109,7 @@ mod tests {
     fn with_an_end() -> Fixture {
         let fixture = Fixture::with_two_streams();
         let view = fixture.cluster.view_now();
-        let (id, partition) = view.partitions.first_key_value().unwrap();
+        let (id, partition) = view.partitions.iter().next().unwrap();
         let phase = QueuePhase::Ended(QueueEnd { begin: 0, end: 7 });
         let queues = vec![QueueChange { partition: id.clone(), before: partition.queue.clone(), phase }];
         fixture.cluster.apply(Command::NoteQueues { queues });

@@ -6,14 +6,17 @@ use std::time::Duration;
 use causeway_core::name::Name;
 use causeway_rocketmq::{Class, Error, GroupUse};
 use futures::StreamExt as _;
+use futures::future::join_all;
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::links::drift::groups::{is_closed, retry_queues};
 use crate::links::groups::Ends;
 
-/// Number of groups created concurrently.
-const CONCURRENCY: usize = 16;
+/// Number of groups created concurrently, and of those that take a request each.
+const CONCURRENCY: usize = 128;
+const SINGLES: usize = 16;
 
 /// Pause before a refused group is tried again, and between two times at which known groups are read again. Each takes
 /// the settings of all groups of a broker.
@@ -60,6 +63,7 @@ pub(super) struct GroupCreation<'a> {
     /// Brokers of the target whose groups were read, with the reason if that failed.
     read: BTreeMap<String, Option<String>>,
     settings: Option<SourceSettings>,
+    singles: Semaphore,
 }
 
 #[derive(Default)]
@@ -79,7 +83,15 @@ struct Failure {
 
 impl<'a> GroupCreation<'a> {
     pub(super) fn new(ends: &'a Ends, link: &'a Name, target: &'a Name, replaceable: BTreeSet<String>) -> Self {
-        Self { ends, link, target, replaceable, read: BTreeMap::new(), settings: None }
+        Self {
+            ends,
+            link,
+            target,
+            replaceable,
+            read: BTreeMap::new(),
+            settings: None,
+            singles: Semaphore::new(SINGLES),
+        }
     }
 
     /// Creates the missing ones among these groups. Returns the reason for each group that cannot be created.
@@ -107,8 +119,9 @@ impl<'a> GroupCreation<'a> {
             self.settings = Some(SourceSettings::read(self.ends).await);
         }
         let this = &*self;
+        let done = &this.create_together(&missing).await;
         let created = futures::stream::iter(missing).map(|(broker, group)| async move {
-            let created = this.create_one(&broker, &group).await;
+            let created = this.create_one(&broker, &group, done.contains(&broker)).await;
             (broker, group, created)
         });
         let mut created = created.buffer_unordered(CONCURRENCY);
@@ -138,7 +151,17 @@ impl<'a> GroupCreation<'a> {
         Ok(())
     }
 
-    async fn create_one(&self, broker: &str, group: &str) -> Result<(), Failure> {
+    /// Tries one request for each broker. Returns the brokers that have taken it.
+    async fn create_together(&self, missing: &[BrokerGroup]) -> BTreeSet<String> {
+        let batches = missing.chunk_by(|one, other| one.0 == other.0).map(|groups| async move {
+            let (broker, _) = groups.first()?;
+            let settings = groups.iter().filter_map(|(_, group)| self.settings_of(broker, group).ok());
+            self.ends.target.create_groups(broker, settings.collect()).await.then(|| broker.clone())
+        });
+        join_all(batches).await.into_iter().flatten().collect()
+    }
+
+    fn settings_of(&self, broker: &str, group: &str) -> Result<Value, Failure> {
         let unknown = |why: &String| Failure { why: why.clone(), lasts: false };
         if let Some(Some(why)) = self.read.get(broker) {
             return Err(unknown(why));
@@ -155,9 +178,18 @@ impl<'a> GroupCreation<'a> {
         if let Some(settings) = settings.as_object_mut() {
             settings.insert("groupName".to_owned(), json!(full));
         }
+        Ok(settings)
+    }
+
+    /// Creates a group unless it `exists`, and the topic of its retries.
+    async fn create_one(&self, broker: &str, group: &str, exists: bool) -> Result<(), Failure> {
+        let (settings, full) = (self.settings_of(broker, group)?, self.ends.target_names.full(group));
         let retry_queues = retry_queues(&settings);
         let created = async {
-            self.ends.target.create_group(broker, settings).await?;
+            if !exists {
+                let _turn = self.singles.acquire().await;
+                self.ends.target.create_group(broker, settings).await?;
+            }
             self.ends.target.create_retry_topic(broker, &full, retry_queues).await
         };
         created.await.map_err(|error| Failure {

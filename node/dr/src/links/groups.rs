@@ -7,6 +7,10 @@
 //! With a two-way link, the target's queues also hold messages that were produced there. The group has consumed such a
 //! message if it has consumed its copy at the source.
 
+mod due;
+mod queues;
+mod tables;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,22 +20,19 @@ use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
 use causeway_core::topic::QueueId;
-use causeway_replication::request_error::{RequestError, code_of};
-use causeway_replication::rocketmq::{TargetQueue, queue_of};
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::queue_of;
 use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
-use causeway_runtime::queue_life::can_be_consumed;
-use futures::StreamExt as _;
 
+use self::due::DueGroups;
+use self::queues::Queues;
+use self::tables::{OffsetTables, has_topic};
 use crate::links::client_and_masters;
-use crate::links::offset_translator::{Found, OffsetTranslator, Question, Wanted};
+use crate::links::offset_translator::{Found, OffsetTranslator};
 use crate::links::offsets::{consumers, is_consumed};
 use crate::links::pops::Pops;
-use crate::links::way_back::{WaysBack, ways_back};
-
-/// Number of brokers asked concurrently.
-const CONCURRENCY: usize = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicQueue {
@@ -108,6 +109,24 @@ pub struct Comparison {
     pub compared: BTreeSet<PartitionId>,
     /// Groups that were not compared in a topic, because they show the progress of a stream there.
     pub left_out: BTreeSet<GroupTopic>,
+    /// Set if only these groups were compared, because nothing has changed for the others.
+    pub only: Option<BTreeSet<String>>,
+}
+
+impl Comparison {
+    /// True if what it lacks does not exist.
+    pub(super) fn is_complete(&self) -> bool {
+        self.missing.is_empty() && self.only.is_none()
+    }
+}
+
+/// What one comparison leaves for the next, which then looks only at groups for which something has changed. It must
+/// not be used again after a comparison has failed or was cancelled.
+#[derive(Debug, Default)]
+pub(super) struct Compared {
+    pub(super) due: DueGroups,
+    source: OffsetTables,
+    target: OffsetTables,
 }
 
 /// Clients of both instances of a copy direction.
@@ -197,38 +216,6 @@ pub struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// Partitions by the target queue that they are copied into, and the retired ones. `masters` are the brokers of the
-    /// source.
-    fn parts(&self, masters: &[Arc<str>]) -> (BTreeMap<TopicQueue, Vec<Part<'_>>>, BTreeMap<TopicQueue, Retired>) {
-        let mut retired: BTreeMap<TopicQueue, Retired> = BTreeMap::new();
-        let mut parts: BTreeMap<TopicQueue, Vec<Part<'_>>> = BTreeMap::new();
-        for stream in self.view.streams_from(&self.link.spec.name, self.way.0) {
-            let [source, target] = [&stream.spec.source.topic, &stream.spec.target.topic];
-            let topic = stream.link.as_ref().map_or(source.as_str(), |member| member.topic.as_str());
-            // A queue that ended before anything was copied keeps no group back.
-            let is_used = |partition: &Partition| partition.checkpoint.is_some() || !partition.queue.phase.is_over();
-            for (id, partition) in self.view.partitions_of(stream.id).filter(|(_, partition)| is_used(partition)) {
-                let place = TopicQueue { topic: target.clone(), queue: partition.target.clone() };
-                if can_be_consumed(id, partition, masters) {
-                    let source = TopicQueue { topic: source.clone(), queue: partition.source(id).queue_id() };
-                    parts.entry(place).or_default().push(Part { topic, source, id, partition });
-                } else if let Some(checkpoint) = &partition.checkpoint {
-                    let retired = retired.entry(place).or_default();
-                    retired.partitions.push(id.clone());
-                    retired.end = retired.end.max(checkpoint.target_next);
-                }
-            }
-        }
-        (parts, retired)
-    }
-
-    /// Skips queues whose copying has not started, because offsets cannot be translated yet, and those with a fault
-    /// that awaits a decision, because source offsets may now stand for other messages than the copied ones.
-    fn is_kept(&self, parts: &[Part<'_>]) -> bool {
-        let is_sound = |part: &Part<'_>| part.partition.checkpoint.is_some() && part.partition.fault.is_none();
-        parts.iter().all(is_sound) && parts.first().is_some_and(|first| (self.includes)(first.partition))
-    }
-
     fn selects(&self, group: &str) -> bool {
         self.group.is_none_or(|only| only == group) && is_kept(self.link, group)
     }
@@ -244,76 +231,54 @@ pub async fn look(
     translator: &mut OffsetTranslator,
     pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
-    let (mut parts, retired) = scope.parts(&ends.source_brokers);
-    let streams_back = scope.view.streams_from(&scope.link.spec.name, scope.way.1);
-    let ways_back = ways_back(scope.view, streams_back, &ends.target_brokers);
-    // Queues that nothing is copied into are compared as well: producers may use them.
-    let is_alone = |place: &TopicQueue| !parts.contains_key(place);
-    let mut alone: Vec<_> = ways_back.iter().filter(|(place, _)| is_alone(place)).collect();
-    alone.retain(|(_, back)| (scope.includes)(back.partition));
-    parts.retain(|_, parts| scope.is_kept(parts));
-    let mut brokers = [BTreeSet::new(), alone.iter().map(|(place, _)| place.queue.broker.clone()).collect()];
-    for part in parts.values().flatten() {
-        brokers[0].insert(part.source.queue.broker.clone());
-        brokers[1].insert(part.partition.target.broker.clone());
-    }
-    let copied_back = parts.keys().filter_map(|place| ways_back.get(place)).chain(alone.iter().map(|(_, back)| *back));
-    brokers[0].extend(copied_back.map(|back| back.copies.queue.broker.clone()));
-    let [source_brokers, target_brokers] = brokers;
-    let (committed, missing_sources) = offsets(&ends.source, scope.way.0, &source_brokers).await?;
+    look_again(ends, scope, &mut Compared::default(), translator, pops).await
+}
+
+/// Like [`look`], for the groups that are due.
+pub(super) async fn look_again(
+    ends: &Ends,
+    scope: &Scope<'_>,
+    Compared { due, source, target }: &mut Compared,
+    translator: &mut OffsetTranslator,
+    pops: Option<&mut Pops>,
+) -> Result<Comparison, RequestError> {
+    let names = &ends.source_names;
+    let [source_brokers, target_brokers] = due.follow(ends, scope, source);
+    let missing_sources = source.refresh(&ends.source, scope.way.0, &source_brokers).await?;
     let pops = match pops {
         Some(pops) => {
             let reported = source_brokers.iter().filter(|broker| !missing_sources.contains_key(*broker));
-            pops.follow(ends.source.administration(), reported, &committed).await;
+            pops.follow(ends.source.administration(), reported, &source.groups).await;
             &*pops
         }
         None => &Pops::default(),
     };
-    let (present, missing_targets) = offsets(&ends.target, scope.way.1, &target_brokers).await?;
-    let is_known = |place: &TopicQueue| {
-        let copies = ways_back.get(place).map(|back| &back.copies.queue.broker);
-        !missing_targets.contains_key(&place.queue.broker)
-            && !copies.is_some_and(|broker| missing_sources.contains_key(broker))
+    let missing_targets = target.refresh(&ends.target, scope.way.1, &target_brokers).await?;
+    due.add(source.take_changed().iter().chain(pops.groups()).filter_map(|full| names.own(full)));
+    due.add(target.take_changed().iter().filter_map(|full| ends.target_names.own(full)));
+    let only =
+        due.take(std::mem::take(&mut source.has_removed) || pops.has_gap(), [&missing_sources, &missing_targets]);
+    let mut selected: BTreeMap<String, &Offsets> = match &only {
+        Some(only) => {
+            only.iter().filter_map(|group| Some((group.clone(), source.groups.get(&names.full(group))?))).collect()
+        }
+        None => source.groups.iter().filter_map(|(full, offsets)| Some((names.own(full)?, offsets))).collect(),
     };
-    parts.retain(|place, parts| {
-        is_known(place) && !parts.iter().any(|part| missing_sources.contains_key(&part.source.queue.broker))
-    });
-    alone.retain(|(place, _)| is_known(place));
-    let missing = missing_sources.into_values().chain(missing_targets.into_values()).collect();
-    let names = &ends.source_names;
-    let mut selected: BTreeMap<String, Offsets> = names.of_groups(committed);
     selected.retain(|group, _| scope.selects(group));
+    let topics: BTreeSet<&str> =
+        selected.values().flat_map(|offsets| offsets.keys()).map(|place| place.topic.as_str()).collect();
+    let mut queues = Queues::new(ends, scope, |topic| only.is_none() || topics.contains(topic));
+    queues.leave_out(&missing_sources, &missing_targets);
     // Groups that pop have committed more than they have consumed.
     let popped = selected
         .iter()
         .filter_map(|(group, committed)| Some((group, pops.acknowledged(&names.full(group), committed)?)));
     let popped: BTreeMap<&String, Offsets> = popped.collect();
-
-    let questions = questions(ends, &parts, &ways_back, selected.values().chain(popped.values()));
-    let found = translator.answer(scope.view.cluster.unwrap_or_default(), questions).await;
-    let none_retired = Retired::default();
+    let questions = queues.questions(ends, selected.values().copied().chain(popped.values()));
+    let found = translator.answer(scope.view.cluster.unwrap_or_default(), questions, only.is_none()).await;
     let look = |group: &String, consumed: &Offsets| {
-        let mut looks: BTreeMap<GroupTopic, GroupLook> = BTreeMap::new();
-        let (here, there) = (names.full(group), present.get(&ends.target_names.full(group)));
-        let copied = parts.iter().filter_map(|(place, parts)| {
-            let back = ways_back.get(place);
-            let mut sources = parts.iter().map(|part| &part.source).chain(back.map(|back| &back.copies));
-            let passed = match sources.find_map(|source| pops.unknown(&here, source)) {
-                Some(why) => Err(why),
-                None => back.and_then(|back| back.passed(&found, consumed)).unwrap_or(Ok(0..0)),
-            };
-            Some((place, parts.first()?.topic, consumed_of(parts, consumed)?, passed))
-        });
-        let alone = alone.iter().filter_map(|(place, back)| {
-            let passed = back.passed(&found, consumed)?;
-            Some((*place, back.topic, Vec::new(), pops.unknown(&here, &back.copies).map_or(passed, Err)))
-        });
-        for (place, topic, of_parts, passed) in copied.chain(alone) {
-            let key = GroupTopic { group: group.clone(), topic: topic.to_owned() };
-            let place = (place, retired.get(place).unwrap_or(&none_retired));
-            stand(looks.entry(key).or_default(), place, &of_parts, there, (&found, passed));
-        }
-        looks
+        let (here, there) = (names.full(group), target.groups.get(&ends.target_names.full(group)));
+        queues.look(group, (consumed, there), &found, |source| pops.unknown(&here, source))
     };
     let mut looks = BTreeMap::new();
     for (group, committed) in &selected {
@@ -330,8 +295,14 @@ pub async fn look(
         looks.extend(of_group);
     }
     looks.retain(|place, _| !scope.left_out.contains(place));
-    let compared = parts.values().filter_map(|parts| parts.first()).map(|first| first.id.clone()).collect();
-    Ok(Comparison { groups: looks, missing, compared, left_out: scope.left_out.clone() })
+    let missing = missing_sources.into_values().chain(missing_targets.into_values()).collect();
+    Ok(Comparison {
+        groups: looks,
+        missing,
+        compared: queues.first_partitions(),
+        left_out: scope.left_out.clone(),
+        only,
+    })
 }
 
 /// Offsets of all groups of an instance by their full names, and the errors of brokers that did not return theirs.
@@ -340,67 +311,9 @@ pub(super) async fn offsets(
     instance: &Name,
     brokers: &BTreeSet<String>,
 ) -> Result<(BTreeMap<String, Offsets>, BTreeMap<String, RequestError>), RequestError> {
-    let (mut all, mut missing): (BTreeMap<String, Offsets>, BTreeMap<String, RequestError>) = Default::default();
-    let asked = brokers.iter().map(|broker| async move { (broker.clone(), client.committed_offsets(broker).await) });
-    let mut asked = futures::stream::iter(asked).buffer_unordered(CONCURRENCY);
-    while let Some((broker, committed)) = asked.next().await {
-        match committed {
-            Ok(committed) => {
-                for offset in committed {
-                    let queue = QueueId { broker: broker.clone(), queue: offset.queue };
-                    let place = TopicQueue { topic: offset.topic, queue };
-                    all.entry(offset.group).or_default().insert(place, offset.offset);
-                }
-            }
-            Err(error) => {
-                let why =
-                    format!("broker {broker} of {instance} does not tell the offsets of consumer groups: {error}");
-                missing.insert(broker, RequestError { code: code_of(&error), why });
-            }
-        }
-    }
-    match missing.pop_first() {
-        Some((_, failure)) if missing.len().saturating_add(1) == brokers.len() => Err(failure),
-        first => {
-            missing.extend(first);
-            Ok((all, missing))
-        }
-    }
-}
-
-/// Consumed offsets in the source queues that are copied into one target queue. `None` if the group has consumed none
-/// of them; 0 for queues that it has not started.
-fn consumed_of<'a, 'b>(parts: &'b [Part<'a>], consumed: &Offsets) -> Option<Vec<(&'b Part<'a>, i64)>> {
-    let known: Vec<Option<i64>> = parts.iter().map(|part| consumed.get(&part.source).copied()).collect();
-    let offsets = || known.iter().map(|offset| offset.unwrap_or_default());
-    known.iter().any(Option::is_some).then(|| parts.iter().zip(offsets()).collect())
-}
-
-/// Offsets to translate in order to place these groups at the target.
-fn questions<'a, 'b>(
-    ends: &Ends,
-    parts: &BTreeMap<TopicQueue, Vec<Part<'a>>>,
-    ways_back: &WaysBack<'a>,
-    groups: impl Iterator<Item = &'b Offsets> + Clone,
-) -> BTreeMap<&'a PartitionId, Question<'a>> {
-    let question = |wanted, partition, client: &Client, place: &TopicQueue| {
-        let copies = TargetQueue { client: client.clone(), queue: place.queue() };
-        Question { wanted, partition, copies, offsets: BTreeSet::new() }
-    };
-    let mut questions = BTreeMap::new();
-    for (place, parts) in parts {
-        for (part, offset) in groups.clone().filter_map(|consumed| consumed_of(parts, consumed)).flatten() {
-            let new = || question(Wanted::Place, part.partition, &ends.target, place);
-            questions.entry(part.id).or_insert_with(new).offsets.insert(offset);
-        }
-    }
-    for back in ways_back.values() {
-        for offset in groups.clone().filter_map(|consumed| consumed.get(&back.copies)) {
-            let new = || question(Wanted::Passed, back.partition, &ends.source, &back.copies);
-            questions.entry(back.id).or_insert_with(new).offsets.insert(*offset);
-        }
-    }
-    questions
+    let mut tables = OffsetTables::default();
+    let missing = tables.refresh(client, instance, brokers).await?;
+    Ok((tables.groups, missing))
 }
 
 /// Adds the group's offsets in a queue of the target. Adds none until a message that it could have consumed is copied.
@@ -411,9 +324,7 @@ fn stand(
     present: Option<&Offsets>,
     (found, passed): (&Found, Result<Range<i64>, String>),
 ) {
-    let first = TopicQueue { topic: place.topic.clone(), queue: QueueId { broker: String::new(), queue: 0 } };
-    let known = present.and_then(|present| present.range(first..).next());
-    look.is_present |= known.is_some_and(|(known, _)| known.topic == place.topic);
+    look.is_present |= present.is_some_and(|present| has_topic(present, &place.topic));
     // End of each partition's copies, if the group has consumed all of them.
     let ends = consumed.iter().map(|(part, offset)| {
         let checkpoint = part.partition.checkpoint.as_ref()?;

@@ -6,7 +6,7 @@
 //!
 //! A mistake loses nothing. The link moves a group only over messages that it has consumed at the other instance.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_core::link::{CopyDirection, Link};
@@ -48,18 +48,21 @@ struct Lagging {
 }
 
 impl IdleGroups {
-    /// Takes the offsets of a comparison. `before` has those that the target had after the one before.
+    /// Takes the offsets of a comparison. `before` has those that the target had after the one before. `only`
+    /// names the compared groups, unless these were all.
     pub(super) fn note<'a>(
         &mut self,
         standby: Option<End>,
         groups: impl Iterator<Item = (&'a str, Vec<&'a TargetOffsets>)>,
         before: &Notes,
+        only: Option<&BTreeSet<String>>,
     ) {
         let mut known = std::mem::take(&mut self.groups);
         if std::mem::replace(&mut self.standby, standby) != standby {
             known.clear();
         }
         let Some(standby) = standby else { return };
+        self.groups.extend(known.extract_if(.., |group, _| only.is_some_and(|only| !only.contains(group))));
         for (group, queues) in groups {
             let consumed = queues.iter().flat_map(|queue| &queue.consumed);
             let consumed = consumed.fold(0, |sum: i64, (_, offset)| sum.saturating_add(*offset));
@@ -105,11 +108,11 @@ mod tests {
 
     /// Notes a group that has `wanted` at the source and `found` at the target, which had `before`. Then time passes.
     async fn is_idle_after(idle: &mut IdleGroups, at: End, (wanted, before, found): (i64, i64, i64)) -> bool {
-        let partition = with_a_link().partitions.into_keys().next().unwrap();
+        let partition = with_a_link().partitions.keys().next().unwrap().clone();
         let queue = standing(&partition, Some(found), wanted);
         let queue = TargetOffsets { consumed: vec![(partition, wanted)], ..queue };
         let before = [(("g".to_owned(), queue.place.clone()), Noted { offset: before, is_written: false })].into();
-        idle.note(Some(at), [("g", vec![&queue])].into_iter(), &before);
+        idle.note(Some(at), [("g", vec![&queue])].into_iter(), &before, None);
         advance(PATIENCE * 2 / 3).await;
         idle.is_idle("g", at)
     }

@@ -113,12 +113,12 @@ fn author(found: i64, written: WrittenOffset, noted: Option<&Noted>) -> Author {
 
 /// Offsets at the target after a comparison. Remembers those that a broker has lost, and if the comparison is not
 /// complete also those that it lacks.
-pub(super) fn noted_now(looks: &BTreeMap<GroupTopic, GroupLook>, before: &Notes, is_complete: bool) -> Notes {
-    let mut noted = if is_complete { BTreeMap::new() } else { before.clone() };
+pub(super) fn noted_now(looks: &BTreeMap<GroupTopic, GroupLook>, mut before: Notes, is_complete: bool) -> Notes {
+    let mut noted = if is_complete { BTreeMap::new() } else { std::mem::take(&mut before) };
     for (place, look) in looks {
         for standing in &look.standings {
             let key = (place.group.clone(), standing.place.clone());
-            let known = before.get(&key).copied();
+            let known = before.get(&key).or_else(|| noted.get(&key)).copied();
             let seen = standing.found.map(|offset| {
                 let is_same = known.is_some_and(|known| known.is_written && known.offset == offset);
                 Noted { offset, is_written: is_same || offset == standing.wanted }
@@ -255,8 +255,8 @@ mod tests {
     fn offsets_at_an_absent_broker_are_remembered() {
         let place = TopicQueue { topic: "orders".to_owned(), queue: queue(0) };
         let before = Notes::from([(("g".to_owned(), place), Noted { offset: 7, is_written: true })]);
-        assert_eq!(noted_now(&BTreeMap::new(), &before, false), before);
-        assert!(noted_now(&BTreeMap::new(), &before, true).is_empty());
+        assert_eq!(noted_now(&BTreeMap::new(), before.clone(), false), before);
+        assert!(noted_now(&BTreeMap::new(), before, true).is_empty());
     }
 
     #[test]

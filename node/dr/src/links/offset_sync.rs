@@ -22,7 +22,7 @@ mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use causeway_core::command::Command;
@@ -44,10 +44,11 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use self::plan::Plan;
+use super::groups::{Compared, look_again};
 use crate::links::board::{GroupRemarks, LinkBoard};
 use crate::links::failure_log::FailureLog;
 use crate::links::group_creation::{GroupCreation, KnownGroups};
-use crate::links::groups::{Ends, Scope, TargetOffsets, TopicQueue, look};
+use crate::links::groups::{Ends, Scope, TargetOffsets, TopicQueue};
 use crate::links::idle_groups::{End, IdleGroups};
 use crate::links::offset_policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now};
 use crate::links::offset_translator::OffsetTranslator;
@@ -78,6 +79,7 @@ const CONCURRENCY: usize = 16;
 /// State of one direction of a link, kept between comparisons.
 #[derive(Debug, Default)]
 struct SyncState {
+    compared: Compared,
     translator: OffsetTranslator,
     pops: Pops,
     noted: Notes,
@@ -155,18 +157,23 @@ async fn sync<P: Proposer + Sync>(keeping: &Keeping<P>, id: LinkId, mut memories
     let Some(link) = view.link_by_id(id).filter(|link| keeps_groups(link)) else { return memories };
     let visits = link.copy_directions().into_iter().map(|way| {
         let mut memory = memories.remove(way.0).unwrap_or_default();
-        let visitor = Visitor { keeping, view: &view, link, way };
+        let visitor = Visitor { keeping, view: &view, link, way, copied_back: OnceLock::new() };
         async move {
             let before = std::mem::take(&mut memory.remarks).failures;
             let late = || format!("the look took longer than {} s", CHECK_TIMEOUT.as_secs());
             let visited = timeout(CHECK_TIMEOUT, visitor.visit(&mut memory)).await;
             match visited.map_or_else(|_| Err(late()), |visited| visited.map_err(|failure| failure.why)) {
                 Ok(absent) => memory.note_absent(&link.spec.name, absent.map(|failure| failure.why)),
-                Err(why) => _ = memory.remarks.failures.insert(String::new(), why),
+                Err(why) => {
+                    memory.compared = Compared::default();
+                    memory.remarks.failures.insert(String::new(), why);
+                }
             }
             let waiting = memory.turns.waiting.iter().filter_map(|group| before.get_key_value(group));
             memory.remarks.failures.extend(waiting.map(|(group, why)| (group.clone(), why.clone())));
             memory.remarks.waiting = memory.turns.waiting.clone();
+            let GroupRemarks { failures, held_back, waiting } = &memory.remarks;
+            memory.compared.due.add(failures.keys().chain(held_back.keys()).chain(waiting).cloned());
             memory.log.note(&link.spec.name, &memory.remarks.failures);
             (way.0.clone(), memory)
         }
@@ -194,10 +201,12 @@ struct Visitor<'a, P> {
     link: &'a Link,
     /// Groups are consumed at the first instance, and their offsets are kept in sync at the second.
     way: CopyDirection<'a>,
+    /// Topics of the target that streams copy back into their source topics.
+    copied_back: OnceLock<BTreeSet<&'a str>>,
 }
 
 impl<P: Proposer + Sync> Visitor<'_, P> {
-    /// Compares all groups in the queues that this node is responsible for, and writes the offsets that lag. Returns a
+    /// Compares the groups in the queues that this node is responsible for, and writes the offsets that lag. Returns a
     /// problem that concerns only a part of the link.
     async fn visit(&self, memory: &mut SyncState) -> Result<Option<RequestError>, RequestError> {
         let (link, (_, target)) = (self.link, self.way);
@@ -210,7 +219,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let (ends, began) = (Ends::connect(&self.keeping.instances, self.way).await?, Instant::now());
         let left_out = &memory.of_streams.left_out(&ends, self.view, link, self.way.0).await;
         let scope = Scope { view: self.view, link, way: self.way, includes: &includes, group: None, left_out };
-        let comparison = look(&ends, &scope, &mut memory.translator, Some(&mut memory.pops)).await?;
+        let comparison =
+            look_again(&ends, &scope, &mut memory.compared, &mut memory.translator, Some(&mut memory.pops)).await?;
         let looks = &comparison.groups;
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
         let now = self.keeping.proposer.view();
@@ -230,6 +240,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                     memory.remarks.held_back.extend(held_back.map(|why| (place.group.clone(), why)));
                     let written = |standing: &TargetOffsets| written(&now, &place.group, standing);
                     let judgement = judge(&place.group, look, &memory.noted, written, self.link.copies_both_ways());
+                    if look.standings.iter().any(|standing| standing.found != Some(standing.wanted)) {
+                        memory.compared.due.add([place.group.clone()]);
+                    }
                     due.entry(&place.group).or_default().push((place, judgement, look.failure.clone()));
                     continue;
                 }
@@ -245,12 +258,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             End::left(link, self.way),
             due.iter().map(|(group, due)| (*group, queues(due))),
             &memory.noted,
+            comparison.only.as_ref(),
         );
-        memory.noted = noted_now(looks, &memory.noted, comparison.missing.is_empty());
-        memory.turns.note(&now, looks);
+        memory.noted = noted_now(looks, std::mem::take(&mut memory.noted), comparison.is_complete());
+        memory.turns.note(&now, looks, comparison.only.is_none());
         memory.shared.note(self.view, &comparison);
         let states = (self.view, &*now);
-        memory.corrector.correct(&self.keeping.proposer, states, (link, self.way), &comparison).await?;
+        if memory.corrector.correct(&self.keeping.proposer, states, (link, self.way), &comparison).await? {
+            memory.compared.due.add(looks.keys().map(|place| place.group.clone()));
+        }
         let mut due: Vec<(&str, Due<'_>)> = due.into_iter().collect();
         due.sort_by_key(|(group, _)| memory.turns.rank(group));
         memory.turns.waiting = due.iter().map(|(group, _)| (*group).to_owned()).collect();

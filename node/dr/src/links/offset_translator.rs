@@ -1,6 +1,7 @@
 //! Translates source offsets into target offsets, and back, for many partitions, and caches the results.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 
 use causeway_core::ids::ClusterId;
 use causeway_core::partition::{Partition, PartitionId};
@@ -44,28 +45,34 @@ impl OffsetTranslator {
         consumed.iter().map(|(id, offset)| Some((self.0.get(id)?, *offset))).collect()
     }
 
-    /// Translates offsets, and drops the maps of partitions that are not asked for.
+    /// Translates offsets. If these are those of all groups, it drops what is not asked for.
     pub(super) async fn answer(
         &mut self,
         cluster: ClusterId,
         questions: BTreeMap<&PartitionId, Question<'_>>,
+        are_all: bool,
     ) -> Found {
-        let mut known = std::mem::take(&mut self.0);
-        let places = questions.iter().map(|(id, Question { partition, .. })| {
-            let places = known.remove(*id).filter(|places| places.holds_for(partition));
-            ((*id).clone(), places.unwrap_or_else(|| OffsetMap::new(cluster, id, partition)))
+        if are_all {
+            self.0.retain(|id, _| questions.contains_key(id));
+        }
+        let maps = Mutex::new(&mut self.0);
+        let maps = || maps.lock().unwrap_or_else(PoisonError::into_inner);
+        let searches = questions.into_iter().map(|(id, question)| async move {
+            let known = maps().remove(id).filter(|places| places.holds_for(question.partition));
+            let mut places = known.unwrap_or_else(|| OffsetMap::new(cluster, id, question.partition));
+            if are_all {
+                places.keep_only(&question.offsets);
+            }
+            let answers = question.answer(&mut places).await;
+            maps().insert(id.clone(), places);
+            (id.clone(), answers)
         });
-        self.0 = places.collect();
-        // Both are sorted by partition.
-        let asked = self.0.iter_mut().zip(questions.into_values());
-        let searches = asked.map(|((id, places), question)| async move { (id.clone(), question.answer(places).await) });
         futures::stream::iter(searches).buffer_unordered(CONCURRENCY).collect().await
     }
 }
 
 impl Question<'_> {
     async fn answer(self, places: &mut OffsetMap) -> Answers {
-        places.keep_only(&self.offsets);
         let mut answers = Answers::new();
         let Some(checkpoint) = &self.partition.checkpoint else { return answers };
         for offset in self.offsets {

@@ -1,9 +1,13 @@
 //! Opens and closes the topics of a link at one of its instances. The routes at the name servers decide when that is
 //! done.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
+use causeway_core::command::Command;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
@@ -13,6 +17,7 @@ use causeway_rocketmq::Client;
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use futures::future::join_all;
+use tokio::time::sleep;
 
 use crate::links::proof::brokers::{probe_topic, refusal};
 use crate::links::routes::{Routes, Table, Tables, read_table};
@@ -21,7 +26,13 @@ use crate::links::switchover_driver::SwitchoverDriver;
 use crate::links::{CONCURRENCY, client_with_masters};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
-const MAXIMUM_CHECKS: usize = 3;
+const MAXIMUM_CHECKS: usize = 4;
+
+/// Number of topics that a broker changes in one request.
+const BATCH: usize = 2_500;
+
+/// Interval at which a long change shows how far it is.
+const PROGRESS: Duration = Duration::from_secs(3);
 
 /// State of an instance after its topics were opened or closed.
 #[derive(Debug)]
@@ -48,7 +59,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         self.set_fence(view, link, &operation.to, false).await?;
         let is_enough = operation.kind == OperationKind::Failover
             && changed.is_usable
-            && (changed.obstacle.is_none() || operation.waits_for.is_some());
+            && (changed.obstacle.is_none() || operation.is_held_up());
         let whole = expect_all(view, link, &operation.to, changed);
         *opened = whole.is_ok().then_some(operation.began);
         if is_enough { Ok(()) } else { whole }
@@ -69,6 +80,24 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         Ok(())
     }
 
+    /// Commits the number of topics that are left whenever it has fallen.
+    async fn show_progress(&self, link: &Link, at: &Name, left: &Cell<usize>) -> Infallible {
+        let mut shown = usize::MAX;
+        loop {
+            sleep(PROGRESS).await;
+            if let Some(operation) = &link.operation
+                && (CONCURRENCY..shown).contains(&left.get())
+            {
+                shown = left.get();
+                let waits_for = Some(Operation::progress(at, shown));
+                let report =
+                    Command::ReportStep { link: link.id, step: operation.step, since: operation.since, waits_for };
+                // The result of the step is reported anyway.
+                let _shown = self.proposer.propose(report).await;
+            }
+        }
+    }
+
     /// Changes the topics at every master that answers, reads their routes back, and repairs stale ones.
     pub(super) async fn set_writable(
         &self,
@@ -79,10 +108,20 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     ) -> Result<Changed, String> {
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
         let topics = Vec::from_iter(if writable { all_topics_at(view, link, at) } else { topics_at(view, link, at) });
-        let change = Change { client: &client, topics: &topics, writable, goes_on: &|| self.is_current(link) };
+        let change = Change {
+            client: &client,
+            topics: &topics,
+            writable,
+            goes_on: &|| self.is_current(link),
+            left: Cell::new(0),
+        };
+        let changed = tokio::select! {
+            biased;
+            changed = join_all(masters.iter().map(|master| change.at_broker(master))) => changed,
+            never = self.show_progress(link, at, &change.left) => match never {},
+        };
         let (mut tables, mut obstacle) = (Tables::new(), None);
-        for (master, table) in masters.iter().zip(join_all(masters.iter().map(|master| change.at_broker(master))).await)
-        {
+        for (master, table) in masters.iter().zip(changed) {
             match table {
                 Ok(table) => _ = tables.insert(Arc::clone(master), table),
                 Err(why) => obstacle = obstacle.or(Some(format!("the topics of {at} are not all changed: {why}"))),
@@ -117,25 +156,42 @@ struct Change<'a> {
     writable: bool,
     /// False once the step is over, or another node drives it.
     goes_on: &'a dyn Fn() -> bool,
+    /// Number of changes that are not made yet, at all masters.
+    left: Cell<usize>,
 }
 
 impl Change<'_> {
     /// Returns the topics of a master once a check finds nothing to change.
     async fn at_broker(&self, master: &str) -> Result<Table, String> {
-        for _ in 0..MAXIMUM_CHECKS {
+        for check in 0..MAXIMUM_CHECKS {
             let table = read_table(self.client, master, self.topics).await?;
             let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
             let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
             if due.is_empty() {
                 return Ok(table);
             }
-            let shares = due.chunks(due.len().div_ceil(CONCURRENCY));
+            self.left.update(|left| left.saturating_add(due.len()));
+            for batch in due.chunks(BATCH) {
+                if check == 0 && self.client.set_writable_together(master, batch, self.writable, self.goes_on).await {
+                    self.left.update(|left| left.saturating_sub(batch.len()));
+                } else {
+                    self.one_by_one(master, batch).await?;
+                }
+            }
+        }
+        Err(format!("broker {master} does not keep their permission"))
+    }
+
+    async fn one_by_one(&self, master: &str, topics: &[String]) -> Result<(), String> {
+        for topics in topics.chunks(CONCURRENCY * CONCURRENCY) {
+            let shares = topics.chunks(topics.len().div_ceil(CONCURRENCY));
             let changed =
                 join_all(shares.map(|topics| self.client.set_writable(master, topics, self.writable, self.goes_on)))
                     .await;
             changed.into_iter().try_for_each(|changed| changed.map(drop)).map_err(|error| error.to_string())?;
+            self.left.update(|left| left.saturating_sub(topics.len()));
         }
-        Err(format!("broker {master} does not keep their permission"))
+        Ok(())
     }
 
     /// Has the brokers register topics whose routes are stale. Returns true if there were any.

@@ -48,6 +48,16 @@ impl Pops {
         futures::stream::iter(looks).buffer_unordered(CONCURRENCY).collect::<()>().await;
     }
 
+    /// Groups whose consumed offsets can change while their committed ones do not.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+        self.0.values().flat_map(Notes::groups)
+    }
+
+    /// True if the notes of a broker could not all be read.
+    pub(super) fn has_gap(&self) -> bool {
+        self.0.values().any(Notes::has_gap)
+    }
+
     /// Offsets before which a group that pops has acknowledged everything, to use instead of the committed ones. `None`
     /// for other groups.
     pub(super) fn acknowledged(&self, group: &str, committed: &Offsets) -> Option<Offsets> {

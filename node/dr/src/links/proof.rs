@@ -29,6 +29,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time in which a busy broker with a thousand topics changes one. It saves and registers them all, once per change.
 const TOPIC_CHANGE: Duration = Duration::from_millis(30);
 
+/// The same in a batch.
+const BATCHED_CHANGE: Duration = Duration::from_millis(2);
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Proof {
     /// Number of topics of the link.
@@ -93,12 +96,13 @@ async fn examine(instances: &Arc<ClientPool>, view: &State, link: &Link, at: &Na
         proof.away.entry(broker.to_owned()).or_insert_with(|| "it has no master".to_owned());
     }
     let subject = brokers::Subject { instances, client: &client, view, link, at };
-    let round_trip = subject.examine(&tables, &mut proof).await;
+    let (round_trip, takes_batches) = subject.examine(&tables, &mut proof).await;
     topics::check_queues(view, link, at, &tables, &mut proof);
     topics::check_routes(&routes, &tables, &mut proof);
     // Topics are read before and after the change, which takes two requests for each.
     let rounds = u32::try_from(topics.len().div_ceil(CONCURRENCY).saturating_mul(2)).unwrap_or(u32::MAX);
-    let changes = TOPIC_CHANGE.saturating_mul(u32::try_from(topics.len()).unwrap_or(u32::MAX));
+    let change = if takes_batches { BATCHED_CHANGE } else { TOPIC_CHANGE };
+    let changes = change.saturating_mul(u32::try_from(topics.len()).unwrap_or(u32::MAX));
     proof.opens_within =
         read.saturating_mul(2).saturating_add(round_trip.saturating_mul(rounds)).saturating_add(changes);
     Ok(proof)

@@ -25,6 +25,8 @@ pub(super) struct SharedQueues {
     /// Last known source offsets, by group and partition.
     consumed: BTreeMap<(String, PartitionId), (Incarnation, i64)>,
     read: BTreeMap<TopicQueue, SharedQueue>,
+    /// Offset of each selected group in each queue, as last compared.
+    places: BTreeMap<TopicQueue, BTreeMap<String, i64>>,
 }
 
 /// Offsets of groups in shared queues.
@@ -36,7 +38,7 @@ fn shared(comparison: &Comparison) -> impl Iterator<Item = (&String, &TargetOffs
 impl SharedQueues {
     /// Takes a comparison into account.
     pub(super) fn note(&mut self, view: &State, comparison: &Comparison) {
-        if comparison.missing.is_empty() {
+        if comparison.is_complete() {
             let groups: BTreeSet<&String> = comparison.groups.keys().map(|place| &place.group).collect();
             let is_retired = |partition: &Partition| matches!(partition.queue.phase, QueuePhase::Retired(_));
             self.consumed
@@ -73,19 +75,25 @@ impl SharedQueues {
         comparison: &Comparison,
         selects: impl Fn(&str) -> bool,
     ) {
-        let mut wanted: BTreeMap<&TopicQueue, (&TargetOffsets, i64)> = BTreeMap::new();
-        for (_, offsets) in shared(comparison).filter(|(group, _)| selects(group)) {
-            let from = offsets.found.unwrap_or(offsets.clear);
-            let (_, first) = wanted.entry(&offsets.place).or_insert((offsets, from));
-            *first = from.min(*first);
+        let mut wanted = BTreeMap::new();
+        if comparison.only.is_none() {
+            self.places.clear();
+        }
+        for (group, offsets) in shared(comparison).filter(|(group, _)| selects(group)) {
+            wanted.entry(&offsets.place).or_insert(offsets);
+            self.places
+                .entry(offsets.place.clone())
+                .or_default()
+                .insert(group.clone(), offsets.found.unwrap_or(offsets.clear));
             self.read.entry(offsets.place.clone()).or_default();
         }
-        if comparison.missing.is_empty() {
+        if comparison.is_complete() {
             self.read.retain(|place, _| wanted.contains_key(place));
         }
         let mut reads = Vec::new();
         for (place, read) in &mut self.read {
-            let Some((offsets, from)) = wanted.get(place).copied() else { continue };
+            let Some(offsets) = wanted.get(place) else { continue };
+            let Some(&from) = self.places.get(place).and_then(|groups| groups.values().min()) else { continue };
             let ids = offsets.consumed.iter().map(|(id, _)| id).chain(&offsets.retired);
             let partitions = ids.filter_map(|id| view.partitions.get_key_value(id));
             let ends = partitions.clone().filter_map(|(_, partition)| Some(partition.checkpoint.as_ref()?.target_next));

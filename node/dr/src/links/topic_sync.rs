@@ -5,6 +5,7 @@
 //! target: only people know whether the deletion was intended.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::topics::names;
 use crate::links::board::{Findings, LinkBoard};
 use crate::links::rounds;
 use crate::links::topics::{Topics, look, ways};
@@ -34,14 +36,49 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for listing the topics of an instance.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Number of links checked, and of a link's topics proposed, concurrently.
+/// Number of links checked concurrently.
 const CONCURRENCY: usize = 8;
+
+/// Number of a link's topics that are proposed concurrently, and share disk barriers.
+const PROPOSALS: usize = 32;
 
 /// Delay before a refused topic is proposed again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Topics of one link that were refused a stream, with the reason and time.
 type Refused = BTreeMap<Endpoint, (String, Instant)>;
+
+/// With fewer streams, a check costs less than finding out whether it is needed.
+const MANY: usize = 256;
+
+/// What a check depends on.
+struct Grounds {
+    view: Arc<State>,
+    /// Hash of the topics and brokers of each instance that is copied from.
+    names: Vec<u64>,
+}
+
+impl Grounds {
+    async fn read(instances: &Arc<ClientPool>, view: Arc<State>, link: &Link) -> Option<Self> {
+        if view.streams.len() < MANY || link.operation.is_some() || link.undecided {
+            return None;
+        }
+        let mut hashes = Vec::new();
+        for (from, _) in link.copy_directions() {
+            let listed = names(&instances.connect(from, Purpose::Lookup).await.ok()?).await.ok()?;
+            hashes.push(BuildHasherDefault::<DefaultHasher>::new().hash_one(listed));
+        }
+        Some(Self { view, names: hashes })
+    }
+
+    fn is_like(&self, Self { view, names }: &Self) -> bool {
+        self.names == *names
+            && self.view.links == view.links
+            && Arc::ptr_eq(&self.view.catalog, &view.catalog)
+            && self.view.connects_like(view)
+            && self.view.streams_changed_since(view).is_empty()
+    }
+}
 
 /// Follows topics until the node stops.
 pub async fn keep<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, board: Arc<LinkBoard>) {
@@ -52,13 +89,20 @@ pub async fn keep<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, b
         board.keep_current(&view);
         view.links.values().filter(|link| is_running(link)).map(|link| link.id).collect()
     };
-    let round = |id: LinkId, mut refused: Refused| async move {
+    let round = |id: LinkId, (mut refused, mut settled): (Refused, Option<Grounds>)| async move {
         let link = proposer.view().link_by_id(id).filter(|link| is_running(link)).cloned();
         if let Some(link) = link {
-            let findings = follow(proposer, instances, &link, &mut refused).await;
-            tell(&link, &board.note(id, findings.clone()), &findings);
+            let grounds = timeout(INTERVAL, Grounds::read(instances, proposer.view(), &link)).await.ok().flatten();
+            if !grounds.as_ref().zip(settled.as_ref()).is_some_and(|(now, before)| now.is_like(before)) {
+                let findings = follow(proposer, instances, &link, &mut refused).await;
+                tell(&link, &board.note(id, findings.clone()), &findings);
+                if findings.failure.is_some() || !findings.left_out.is_empty() {
+                    return (refused, None);
+                }
+            }
+            settled = grounds;
         }
-        refused
+        (refused, settled)
     };
     rounds::repeat(INTERVAL, CONCURRENCY, links, round).await;
 }
@@ -187,7 +231,7 @@ async fn give_streams<P: Proposer>(
         let outcome = proposer.propose(Command::FollowTopic { link: link.id, found: found.clone() }).await;
         (found, outcome.map_err(|error| error.to_string()))
     });
-    let answers: Vec<_> = proposals.buffer_unordered(CONCURRENCY).collect().await;
+    let answers: Vec<_> = proposals.buffer_unordered(PROPOSALS).collect().await;
     for (found, outcome) in answers {
         match outcome {
             Ok(Outcome::Refused(refusal)) => {
@@ -220,11 +264,12 @@ fn news(view: &State, link: &Link, source: &Name, topics: Topics, findings: &mut
     let of_way = view.streams_of_link(&link.spec.name).filter(|stream| stream.spec.source.instance == *source);
     let mut followed = BTreeSet::new();
     for stream in of_way {
-        let is_known = view
-            .partitions_of(stream.id)
-            .all(|(id, partition)| partition.queue.phase.is_over() || present.contains(partition.source_broker(id)));
+        let is_known = || {
+            view.partitions_of(stream.id)
+                .all(|(id, partition)| partition.queue.phase.is_over() || present.contains(partition.source_broker(id)))
+        };
         // A topic that the link no longer selects is not reported.
-        let is_gone = is_known && link.spec.selects_stream(stream) && !all.contains(&stream.spec.source.topic);
+        let is_gone = !all.contains(&stream.spec.source.topic) && link.spec.selects_stream(stream) && is_known();
         if let Some(member) = stream.link.as_ref().filter(|_| is_gone) {
             findings.gone.insert(member.topic.clone());
         }

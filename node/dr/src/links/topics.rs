@@ -142,7 +142,9 @@ fn spec_of<'a>(view: &'a State, name: &Name) -> Result<&'a InstanceSpec, Request
 ///
 /// Name servers list a broker together with its system topics, but in two requests. A broker that leaves or arrives
 /// between them must not make those look like topics of users, so brokers are listed before and after the topics.
-async fn names(client: &Client) -> Result<(Vec<String>, BTreeSet<String>, BTreeSet<String>), causeway_rocketmq::Error> {
+pub(super) async fn names(
+    client: &Client,
+) -> Result<(Vec<String>, BTreeSet<String>, BTreeSet<String>), causeway_rocketmq::Error> {
     let before = client.brokers().await?;
     let topics = client.topics().await?;
     let after = client.brokers().await?;

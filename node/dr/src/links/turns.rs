@@ -39,7 +39,7 @@ type Rank = (Reverse<bool>, Reverse<bool>, i64);
 
 impl Turns {
     /// Takes a comparison into account.
-    pub(super) fn note(&mut self, view: &State, looks: &BTreeMap<GroupTopic, GroupLook>) {
+    pub(super) fn note(&mut self, view: &State, looks: &BTreeMap<GroupTopic, GroupLook>, has_all: bool) {
         let mut now: BTreeMap<String, Usage> = BTreeMap::new();
         for (place, look) in looks {
             let (consumed, left) = progress(view, &look.standings);
@@ -51,7 +51,10 @@ impl Turns {
             let known = self.groups.get(group);
             usage.is_in_use = known.is_some_and(|known| known.is_in_use || known.consumed != usage.consumed);
         }
-        self.groups = now;
+        if has_all {
+            self.groups.clear();
+        }
+        self.groups.extend(now);
         self.comparisons = if self.comparisons >= UNUSED_FIRST { 1 } else { self.comparisons.saturating_add(1) };
     }
 
@@ -111,7 +114,7 @@ mod tests {
         let mut turns = Turns::default();
         let mut order = |offsets: [i64; 4], waiting: &[&str]| {
             let names = ["forgotten", "level", "slow", "waits"];
-            turns.note(&view, &names.iter().map(|group| place(group)).zip(offsets.map(&look)).collect());
+            turns.note(&view, &names.iter().map(|group| place(group)).zip(offsets.map(&look)).collect(), true);
             turns.waiting = waiting.iter().map(|group| (*group).to_owned()).collect();
             let mut names = names.to_vec();
             names.sort_by_key(|group| turns.rank(group));

@@ -114,18 +114,21 @@ pub(super) struct Corrector {
 }
 
 impl Corrector {
+    /// Returns true if further corrections may be left for the same groups.
     pub(super) async fn correct<P: Proposer>(
         &mut self,
         proposer: &P,
         states: (&State, &State),
         (link, way): (&Link, CopyDirection<'_>),
         comparison: &Comparison,
-    ) -> Result<(), RequestError> {
-        if self.crowded_until.is_none_or(|until| until <= Instant::now()) {
-            let left_out = commit(proposer, corrections(states, link, way, comparison)).await?;
-            self.crowded_until = (left_out > 0).then(|| Instant::now() + CROWDED_PAUSE);
+    ) -> Result<bool, RequestError> {
+        if self.crowded_until.is_some_and(|until| until > Instant::now()) {
+            return Ok(false);
         }
-        Ok(())
+        let changes = corrections(states, link, way, comparison);
+        let is_full = changes.count >= MAXIMUM_GROUP_OFFSETS_PER_COMMAND;
+        self.crowded_until = (commit(proposer, changes).await? > 0).then(|| Instant::now() + CROWDED_PAUSE);
+        Ok(is_full)
     }
 }
 
@@ -166,8 +169,8 @@ fn corrections<'a>(
             }
         }
     }
-    let recorded: usize = now.partitions.values().map(|partition| partition.group_offsets.len()).sum();
-    if recorded > CROWDED && comparison.missing.is_empty() {
+    let recorded = || now.partitions.values().map(|partition| partition.group_offsets.len()).sum::<usize>();
+    if comparison.is_complete() && recorded() > CROWDED {
         let present: BTreeSet<&str> = comparison.groups.keys().map(|place| place.group.as_str()).collect();
         let kept = comparison.compared.iter().filter_map(|id| Some((id, now.partitions.get(id)?)));
         let kept = kept.flat_map(|(id, partition)| partition.group_offsets.keys().map(move |group| (id, group)));

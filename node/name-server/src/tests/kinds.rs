@@ -112,7 +112,7 @@ fn a_consumer_moves_after_the_producers_and_starts_with_translated_offsets() {
 fn a_member_without_queues_waits_with_its_group() {
     run(async |world| {
         let place = GroupTopic { group: "billing".to_owned(), topic: TOPIC.to_owned() };
-        world.change(|link| link.homes = [(place, name("qingdao"))].into());
+        world.change(|link| link.homes = [(place, name("qingdao"))].into_iter().collect());
         let mut client = world.connect("JAVA");
         for topic in [TOPIC, "stock", RETRIES] {
             assert_eq!(client.route(topic).await, "a 6");

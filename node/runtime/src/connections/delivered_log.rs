@@ -31,6 +31,8 @@ const ABSENCE_CACHE_TIME: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 struct DeliveredLog {
     absent_at: Option<Instant>,
+    /// Start and result of the last read. It holds for all callers that were waiting by then.
+    last_read: Option<(Instant, Result<(), RequestError>)>,
     next: BTreeMap<Arc<str>, i64>,
     given: Arc<Given>,
 }
@@ -53,7 +55,7 @@ impl GivenMessages {
         way: InstanceRoute<'_>,
         lost: InstanceIdentity,
     ) -> Result<Arc<Given>, RequestError> {
-        let to = way.instance;
+        let (to, called) = (way.instance, Instant::now());
         let known = {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(all.entry((to.clone(), lost)).or_default())
@@ -62,26 +64,41 @@ impl GivenMessages {
         if known.absent_at.is_some_and(|at| at.elapsed() < ABSENCE_CACHE_TIME) {
             return Ok(Arc::clone(&known.given));
         }
+        let read = match known.last_read.take().filter(|(began, _)| *began > called) {
+            Some(shared) => shared,
+            None => (Instant::now(), Box::pin(known.read_on(instances, way, lost)).await),
+        };
+        known.last_read.insert(read).1.clone().map(|()| Arc::clone(&known.given))
+    }
+}
+
+impl DeliveredLog {
+    async fn read_on(
+        &mut self,
+        instances: &Arc<ClientPool>,
+        way: InstanceRoute<'_>,
+        lost: InstanceIdentity,
+    ) -> Result<(), RequestError> {
         let client = instances.connect(way, Purpose::Lookup).await?;
         let route = match client.refresh_route(&delivered_topic(lost)).await {
             Ok(route) => route,
             Err(Error::TopicMissing { .. }) => {
-                known.absent_at = Some(Instant::now());
-                return Ok(Arc::clone(&known.given));
+                self.absent_at = Some(Instant::now());
+                return Ok(());
             }
-            Err(error) => return Err(RequestError::at(to, &error)),
+            Err(error) => return Err(RequestError::at(way.instance, &error)),
         };
         for queue in route.readable_queues() {
             let broker = Arc::clone(&queue.broker);
-            let next = known.next.get(&broker).copied().unwrap_or_default();
+            let next = self.next.get(&broker).copied().unwrap_or_default();
             let (next, keys) = read(&TargetQueue { client: client.clone(), queue }, next).await?;
             if !keys.is_empty() {
-                let given = Arc::make_mut(&mut known.given);
+                let given = Arc::make_mut(&mut self.given);
                 keys.iter().for_each(|key| given.add(key));
             }
-            known.next.insert(broker, next);
+            self.next.insert(broker, next);
         }
-        Ok(Arc::clone(&known.given))
+        Ok(())
     }
 }
 

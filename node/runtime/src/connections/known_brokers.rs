@@ -10,12 +10,15 @@ use causeway_core::instance::{Instance, StoreMark};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
-use causeway_rocketmq::{BrokerInfo, KnownBrokers, StoredMessage};
-use tokio::sync::watch;
+use causeway_rocketmq::{BrokerInfo, KnownBrokers, Route, StoredMessage};
+use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::Instant;
 
 /// Time after which the same brokers are verified again.
 const VERIFY_AFTER: Duration = Duration::from_secs(20);
+
+/// Longest wait for the verification of another stream.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Part of the known brokers that a client relies on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +62,10 @@ pub type Unconfirmed = BTreeMap<String, RequestError>;
 
 /// Results of verifications a short time ago, so that many streams of an instance share one.
 #[derive(Default)]
-pub(crate) struct VerifiedLists(Mutex<BTreeMap<InstanceIdentity, Verified>>);
+pub(crate) struct VerifiedLists {
+    results: Mutex<BTreeMap<InstanceIdentity, Verified>>,
+    turns: Mutex<BTreeMap<InstanceIdentity, Arc<tokio::sync::Mutex<()>>>>,
+}
 
 struct Verified {
     at: Instant,
@@ -70,22 +76,39 @@ struct Verified {
 }
 
 impl VerifiedLists {
+    /// Waits a while for a verification that is under way, whose result may spare another one.
+    pub(crate) async fn turn(&self, instance: &Instance) -> Option<OwnedMutexGuard<()>> {
+        let turn =
+            Arc::clone(self.turns.lock().unwrap_or_else(PoisonError::into_inner).entry(instance.identity).or_default());
+        tokio::time::timeout(PATIENCE, turn.lock_owned()).await.ok()
+    }
+
     /// Result for the same brokers. A doubt counts only until something else is known of the instance.
     pub(crate) fn recent(
         &self,
         instance: &Instance,
         listed: &[BrokerInfo],
     ) -> Option<Result<Unconfirmed, RequestError>> {
-        let verified = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let verified = self.results.lock().unwrap_or_else(PoisonError::into_inner);
         let known = verified.get(&instance.identity)?;
         let is_clear = known.result.as_ref().is_ok_and(Unconfirmed::is_empty);
         let is_same = known.listed == listed && (is_clear || known.instance == *instance);
         (is_same && known.at.elapsed() < VERIFY_AFTER).then(|| known.result.clone())
     }
 
+    /// True if a recent verification has left no doubt about any of the brokers of a route.
+    pub(crate) fn covers(&self, instance: &Instance, route: &Route) -> bool {
+        let verified = self.results.lock().unwrap_or_else(PoisonError::into_inner);
+        verified.get(&instance.identity).is_some_and(|known| {
+            known.at.elapsed() < VERIFY_AFTER
+                && known.result.as_ref().is_ok_and(Unconfirmed::is_empty)
+                && route.brokers.iter().all(|entry| known.listed.contains(&entry.broker))
+        })
+    }
+
     pub(crate) fn note(&self, instance: &Instance, listed: Vec<BrokerInfo>, result: Result<Unconfirmed, RequestError>) {
         let known = Verified { at: Instant::now(), instance: instance.clone(), listed, result };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.identity, known);
+        self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.identity, known);
     }
 }
 

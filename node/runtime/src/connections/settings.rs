@@ -15,12 +15,14 @@ pub struct ConnectionSettings {
     pub unacknowledged: Duration,
     /// Connections for sending, per broker and copying thread. The thread's target queues are spread over them.
     pub send_connections: usize,
+    /// Budget of this node at each broker.
+    pub admin_requests_per_second: u32,
 }
 
 impl Default for ConnectionSettings {
     fn default() -> Self {
         let ClientSettings { connect_timeout, request_timeout, unacknowledged, send_connections, .. } =
             ClientSettings::new(Vec::new());
-        Self { connect_timeout, request_timeout, unacknowledged, send_connections }
+        Self { connect_timeout, request_timeout, unacknowledged, send_connections, admin_requests_per_second: 2_000 }
     }
 }

@@ -67,7 +67,7 @@ async fn run(
     let others = others.into_iter().map(|(node, at)| (node, name("qingdao"), at.to_string())).collect();
     let (listen, security, shared_data) = (at, Security::Plain, Arc::new(SharedData::default()));
     let settings = transport::Settings::default();
-    let figures: causeway_cluster::Figures = Arc::new(Vec::new);
+    let figures: causeway_cluster::Figures = Arc::new(|_| Vec::new());
     group.connect(Network { listen, security, identity, others, shared_data, figures, settings }).await.unwrap();
     let process = ProcessId(u128::from(node.0));
     committed(&group, Command::StartNode { node, spec: spec(text, at), process }).await;

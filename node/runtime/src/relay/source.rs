@@ -6,6 +6,7 @@
 //! answers again over the same broker connection keeps its number, and is asked again from the next offset.
 
 use std::num::NonZeroUsize;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex as SyncMutex, PoisonError};
 use std::time::Duration;
@@ -377,10 +378,13 @@ fn weight(setback: &Setback) -> Failure {
 impl<D: Source> Queue for RelaySource<D> {
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         let shared = &*self.shared;
-        if let Some(Got::Read(read)) = shared.relayed(Question::Read { offset, maximum_messages, wait }).await? {
+        if let Some(Got::Read(read)) =
+            Box::pin(shared.relayed(Question::Read { offset, maximum_messages, wait })).await?
+        {
             return Ok(read);
         }
-        let read = shared.directly(shared.direct.read(offset, maximum_messages, wait)).await?;
+        // Pinned here, because a future that is passed by value takes its room twice.
+        let read = shared.directly(pin!(shared.direct.read(offset, maximum_messages, wait))).await?;
         Ok(Read { connection: shared.number_of(Via::Direct(read.connection)), ..read })
     }
 

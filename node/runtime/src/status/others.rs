@@ -6,6 +6,7 @@ use std::sync::PoisonError;
 use causeway_core::ids::{Epoch, NodeId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::shared_map::{Change, SharedMap};
 use causeway_core::state::State;
 use tokio::time::Instant;
 
@@ -42,15 +43,18 @@ impl StatusBoard {
     /// Drops a node that is no longer a peer.
     pub fn forget(&self, node: NodeId) {
         self.peers.write().unwrap_or_else(PoisonError::into_inner).remove(&node);
+        self.changes.note_all();
     }
 
     /// Drops all other nodes.
     pub fn forget_all(&self) {
         self.peers.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.changes.note_all();
     }
 
     fn set_peer(&self, node: NodeId, peer: PeerStatus) {
         self.peers.write().unwrap_or_else(PoisonError::into_inner).insert(node, peer);
+        self.changes.note_all();
     }
 
     /// Returns since when another node has been silent; none if it reports, or was never asked.
@@ -86,6 +90,8 @@ pub(super) struct Ownerships {
     /// Time of the last check.
     looked: Timestamp,
     names: BTreeMap<NodeId, Name>,
+    /// As of the last check.
+    partitions: SharedMap<PartitionId, Partition>,
     seen: BTreeMap<PartitionId, (Option<NodeId>, Epoch, Timestamp)>,
 }
 
@@ -94,8 +100,12 @@ impl Ownerships {
     pub(super) fn look(&mut self, view: &State, now: Timestamp) {
         self.looked = now;
         self.names = view.nodes.iter().map(|(id, node)| (*id, node.name.clone())).collect();
-        self.seen.retain(|id, _| view.partitions.contains_key(id));
-        for (id, partition) in &view.partitions {
+        let before = std::mem::replace(&mut self.partitions, view.partitions.clone());
+        for Change { key: id, now: partition, .. } in view.partitions.changes_since(&before) {
+            let Some(partition) = partition else {
+                self.seen.remove(id);
+                continue;
+            };
             let current = (partition.owner, partition.epoch);
             match self.seen.get_mut(id) {
                 Some((owner, epoch, _)) if (*owner, *epoch) == current => {}

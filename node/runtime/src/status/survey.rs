@@ -167,42 +167,36 @@ impl Ownership {
 /// Surveys every stream, sorted by name.
 #[must_use]
 pub fn survey<'a>(view: &'a State, board: &StatusBoard) -> Vec<StreamSurvey<'a>> {
-    let mut measured = board.partitions();
-    let mut partitions: BTreeMap<StreamId, Vec<(&PartitionId, &Partition)>> = BTreeMap::new();
-    for (id, partition) in &view.partitions {
-        partitions.entry(id.stream).or_default().push((id, partition));
-    }
-    let mut look = |stream: &'a Stream| {
-        let own = partitions.remove(&stream.id).unwrap_or_default();
-        look_at(stream, own, &mut measured, (view, board))
-    };
-    view.streams.values().map(&mut look).collect()
+    view.streams.values().map(|stream| survey_one(view, board, stream)).collect()
 }
 
 #[must_use]
 pub fn survey_one<'a>(view: &'a State, board: &StatusBoard, stream: &'a Stream) -> StreamSurvey<'a> {
-    look_at(stream, view.partitions_of(stream.id).collect(), &mut board.partitions_of(stream.id), (view, board))
-}
-
-fn look_at<'a>(
-    stream: &'a Stream,
-    partitions: Vec<(&'a PartitionId, &'a Partition)>,
-    measured: &mut BTreeMap<PartitionId, PartitionFigures>,
-    (view, board): (&State, &StatusBoard),
-) -> StreamSurvey<'a> {
-    let look = |(id, committed): (&'a PartitionId, &'a Partition)| {
-        let figures = measured.remove(id);
+    let measured: Vec<_> = {
+        let reading = board.read();
+        let mut all = reading.of(stream.id).into_iter().peekable();
+        // Both are sorted.
+        let of = |(id, committed)| {
+            while all.next_if(|(next, _)| *next < id).is_some() {}
+            (id, committed, all.next_if(|(next, _)| *next == id).map(|(_, figures)| figures.into_owned()))
+        };
+        view.partitions_of(stream.id).map(of).collect()
+    };
+    let look = |(id, committed, figures): (&'a PartitionId, &'a Partition, Option<PartitionFigures>)| {
         let measured = figures.as_ref().map(|figures| Measured {
             epoch: figures.epoch,
             condition: &figures.condition,
             runs: figures.runs,
         });
-        let condition = partition_condition(stream, committed, measured, &Ownership::of(id, committed, view, board));
+        let is_reported =
+            committed.owner.is_some() && measured.is_some_and(|measured| is_present(measured.epoch, committed));
+        let ownership = if is_reported { Ownership::default() } else { Ownership::of(id, committed, view, board) };
+        let condition = partition_condition(stream, committed, measured, &ownership);
         let condition = queue_life::condition(id, committed, condition);
         let figures = figures.filter(|figures| is_present(figures.epoch, committed));
         PartitionSurvey { id, committed, condition, figures: figures.map(|figures| with_committed(figures, committed)) }
     };
-    let partitions: Vec<_> = partitions.into_iter().map(look).collect();
+    let partitions: Vec<_> = measured.into_iter().map(look).collect();
     let has_current = partitions.iter().any(PartitionSurvey::is_current);
     let shown = partitions.iter().filter(|partition| partition.is_current() || !has_current);
     let conditions: Vec<_> = shown.map(|partition| &partition.condition).collect();

@@ -217,7 +217,7 @@ fn rpo_is_the_lag_or_the_age_of_knowing_that_there_is_none() {
 fn a_survey_puts_every_partition_to_its_stream() {
     let view = causeway_test_support::two_streams::two_streams();
     let board = StatusBoard::default();
-    let (id, committed) = view.partitions.first_key_value().unwrap();
+    let (id, committed) = view.partitions.iter().next().unwrap();
     board.partition(id, committed.epoch, Timestamp(1)).set_condition(RunState::Running, None, None, Timestamp(2));
     let seen = survey(&view, &board);
     assert_eq!(seen.iter().map(|stream| stream.partitions.len()).collect::<Vec<_>>(), [2, 1]);

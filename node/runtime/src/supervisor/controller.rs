@@ -40,6 +40,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// much.
 const INTERVAL: Duration = Duration::from_millis(50);
 
+/// Half of the proposals that may wait at once.
+const MOST_PLACEMENTS: usize = 2_048;
+
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -77,17 +80,24 @@ struct ControllerState {
 #[derive(PartialEq)]
 struct Grounds {
     term: u64,
-    view: ByIdentity,
+    view: Planned,
     signs: LivenessSnapshot,
     limits: Limits,
 }
 
-/// A view that is equal only to itself, because every change creates a new one.
-struct ByIdentity(Arc<State>);
+/// A view that is equal to another one if the planner sees no difference. It does not look at progress.
+struct Planned(Arc<State>);
 
-impl PartialEq for ByIdentity {
+impl PartialEq for Planned {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        let (one, other) = (&self.0, &other.0);
+        Arc::ptr_eq(one, other)
+            || (one.nodes == other.nodes
+                && one.instances == other.instances
+                && one.cluster_version == other.cluster_version
+                && Arc::ptr_eq(&one.catalog, &other.catalog)
+                && one.readers == other.readers
+                && one.streams_changed_since(other).is_empty())
     }
 }
 
@@ -106,8 +116,10 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
     memory.unsettled = None;
     let view = authority.view();
     let balances = memory.cooldown.look(term, &view, &signs.nodes, Instant::now());
-    let limits = Limits { balances, ..Limits::default() };
-    let mut grounds = Grounds { term, view: ByIdentity(view), signs, limits };
+    // Each plan goes through all partitions, so their number must not grow with the cluster.
+    let placements = (view.partitions.len() / 8).clamp(Limits::default().placements, MOST_PLACEMENTS);
+    let limits = Limits { placements, balances, ..Limits::default() };
+    let mut grounds = Grounds { term, view: Planned(view), signs, limits };
     let rests = memory.at_rest.as_ref() == Some(&grounds);
     let done = if rests { Placing::Rests } else { place(authority, &mut grounds).await };
     memory.at_rest = (done == Placing::Rests).then_some(grounds);
@@ -132,7 +144,7 @@ enum Placing {
 }
 
 async fn place<A: Authority>(authority: &A, grounds: &mut Grounds) -> Placing {
-    let &mut Grounds { term, view: ByIdentity(ref view), ref mut signs, limits } = grounds;
+    let &mut Grounds { term, view: Planned(ref view), ref mut signs, limits } = grounds;
     // In another term, the next check plans again.
     let Some((_, conditions)) = authority.conditions().filter(|(now, _)| *now == term) else { return Placing::Done };
     // Input of this plan. Its loads are the current ones or newer.

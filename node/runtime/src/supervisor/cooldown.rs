@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use causeway_core::ids::NodeId;
 use causeway_core::node::Liveness;
+use causeway_core::ownerships::Ownerships;
 use causeway_core::state::State;
 use tokio::time::Instant;
 
@@ -20,6 +21,7 @@ pub const COOLDOWN: Duration = Duration::from_secs(15);
 #[derive(Debug, Default)]
 pub struct RebalanceCooldown {
     since: Option<(Instant, Seen)>,
+    ownerships: Ownerships,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -36,13 +38,8 @@ impl RebalanceCooldown {
     /// is moving.
     pub fn look(&mut self, term: u64, view: &State, nodes: &BTreeMap<NodeId, Liveness>, now: Instant) -> bool {
         let up = nodes.iter().filter(|(_, liveness)| **liveness == Liveness::Up).map(|(node, _)| *node);
-        let epochs = view.partitions.values().map(|partition| partition.epoch.0);
-        let seen = Seen {
-            term,
-            up: up.collect(),
-            ownerships: epochs.fold(0, u64::wrapping_add),
-            moving: view.partitions.values().filter(|partition| partition.moving_to.is_some()).count(),
-        };
+        self.ownerships.follow(view);
+        let seen = Seen { term, up: up.collect(), ownerships: self.ownerships.epochs, moving: self.ownerships.moving };
         let is_at_rest = seen.moving == 0;
         match &self.since {
             Some((since, before)) if *before == seen => is_at_rest && now.saturating_duration_since(*since) >= COOLDOWN,

@@ -14,7 +14,7 @@
 //! reach an instance, and a change of leadership needs no handover. Partitions found by several nodes are added once,
 //! because existing partitions are left unchanged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,10 +39,8 @@ use futures::future::join;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::bus_topics;
 use crate::connections::{ClientPool, Purpose};
 use crate::proposer::Proposer;
-use crate::queue_life;
 use crate::status::StatusBoard;
 use crate::supervisor::grpc_topic;
 use crate::supervisor::recognition::recognise;
@@ -50,12 +48,16 @@ use crate::supervisor::schedule::Schedule;
 use crate::supervisor::topic::{TopicRole, expect_masters, settings_of, some, source_route, target_queues};
 use crate::supervisor::topic_type::{PriorityTarget, expect_supported, has_priorities, keeps_numbers, map_priorities};
 use crate::supervisor::view_changes::view_changes;
+use crate::{bus_topics, queue_life};
 
 /// Changes of the committed state within this time are handled together.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Number of streams checked concurrently. A check is about ten requests, one after the other.
-const CONCURRENCY: usize = 32;
+const CONCURRENCY: usize = 64;
+
+/// Age up to which the streams of an instance share one answer about its topics.
+const SHARED_FOR: Duration = Duration::from_secs(2);
 
 /// Timeout of one check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -165,16 +167,56 @@ fn known_queues(view: &State, stream: StreamId) -> BTreeSet<QueueId> {
 
 /// Brokers of a stream's target topic from which its link copies in the opposite direction.
 fn brokers_of_opposite<'a>(view: &'a State, stream: &'a Stream) -> BTreeSet<&'a str> {
-    let of_link = stream.link.iter().flat_map(|member| view.streams_of_link(&member.link));
-    let opposite = of_link.filter(|other| other.spec.source == stream.spec.target);
+    let is_of_link =
+        |other: &&Stream| other.link.as_ref().zip(stream.link.as_ref()).is_some_and(|(one, own)| one.link == own.link);
+    let opposite = view.streams_reading(&stream.spec.target).into_iter().filter(is_of_link);
     let partitions = opposite.flat_map(|other| view.partitions_of(other.id));
     let partitions = partitions.filter(|(_, partition)| !partition.queue.phase.is_over());
     partitions.map(|(id, partition)| partition.source_broker(id)).collect()
 }
 
+/// True if a check would find nothing. With many streams, this takes no request for each.
+async fn is_unchanged<P: Proposer>(discovering: &Discovering<P>, stream: &Stream) -> bool {
+    let Stream { id, spec, writes_closed_topics, .. } = stream;
+    let view = discovering.proposer.view();
+    if spec.delivery.dead_letters.is_some() || view.partitions_of(*id).next().is_none() {
+        return false;
+    }
+    let Some(source) = confirmed_route(discovering, spec.source_route(), &spec.source.topic).await else {
+        return false;
+    };
+    let Some(target) = confirmed_route(discovering, spec.target_route(), &spec.target.topic).await else {
+        return false;
+    };
+    let takes_copies = |QueueId { broker, queue }: &QueueId| {
+        target.broker(broker).is_some_and(|entry| {
+            *queue < entry.write_queues && (*writes_closed_topics || entry.permission.is_writable())
+        })
+    };
+    let current =
+        || view.partitions_of(*id).filter(|(_, partition)| !matches!(partition.queue.phase, QueuePhase::Retired(_)));
+    let known: BTreeMap<_, _> =
+        current().map(|(id, partition)| (partition.source(id).queue_id(), partition.queue.phase)).collect();
+    known == queue_life::queues(&source) && current().all(|(_, partition)| takes_copies(&partition.target))
+}
+
+/// The known route of a topic, if it still holds and its brokers were recognised a moment ago.
+async fn confirmed_route<P: Proposer>(
+    discovering: &Discovering<P>,
+    way: InstanceRoute<'_>,
+    topic: &str,
+) -> Option<Arc<Route>> {
+    let route = connect(discovering, way).await.ok()??.confirmed_route(topic, SHARED_FOR).await?;
+    let view = discovering.proposer.view();
+    discovering.instances.verified.covers(view.instances.get(way.instance)?, &route).then_some(route)
+}
+
 /// Finds queues only while it is clear which broker is which, so that those of a renamed one are not copied again.
 async fn recognise_and_find<P: Proposer>(discovering: &Discovering<P>, stream: &Stream) -> Checked {
     let Discovering { proposer, instances, .. } = discovering;
+    if is_unchanged(discovering, stream).await {
+        return Ok(None);
+    }
     let way = stream.spec.source_route();
     recognise(proposer, instances, way, None).await?;
     let target = recognise(proposer, instances, stream.spec.target_route(), None).await.map(drop);
@@ -254,7 +296,7 @@ async fn find<P: Proposer>(
         _ => TopicRole::Primary,
     };
     if let Some(client) = target_client.as_ref().filter(|_| !queues.is_subset(&known)) {
-        expect_masters(client, target, &brokers_of_opposite(view, stream)).await?;
+        expect_masters(client, target, &brokers_of_opposite(&discovering.proposer.view(), stream)).await?;
     }
     let places = match &target_client {
         Some(client) => target_queues(client, target, &target_brokers, like, (role, !copied)).await?,

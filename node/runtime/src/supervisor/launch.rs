@@ -122,30 +122,37 @@ pub struct Launch {
 /// size.
 #[must_use]
 pub fn launch(launch: Launch) -> LocalBoxFuture<'static, PartitionExit> {
-    Box::pin(connect_and_copy(launch))
+    // A box of its own, which is freed when copying begins.
+    let connected = Box::pin(connect(launch));
+    Box::pin(async move {
+        match connected.await {
+            Ok(copying) => copying.await,
+            Err(exit) => exit,
+        }
+    })
 }
 
-async fn connect_and_copy(mut launch: Launch) -> PartitionExit {
+async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, PartitionExit>, PartitionExit> {
     let PartitionSnapshot { id, partition, stream, source, target, .. } = &launch.committed;
     let shared = &launch.shared;
     // Wraps the whole run, so that every log line below it names the stream, partition and epoch.
     let whose = tracing::error_span!("copy", stream = %stream.spec.name, partition = %id, epoch = %partition.epoch);
     if [source, target].iter().any(|end| end.spec.protocol == Protocol::Grpc) {
-        return grpc::launch(launch).instrument(whose).await;
+        return Ok(Box::pin(grpc::launch(launch).instrument(whose)));
     }
     let reads = Purpose::Source(stream.spec.run.slave_reads);
     let source_client = match shared.instances.connect(stream.spec.source_route(), reads).await {
         Ok(client) => client,
-        Err(error) => return PartitionExit::source_unavailable(error.into()),
+        Err(error) => return Err(PartitionExit::source_unavailable(error.into())),
     };
     let target_client = match shared.instances.connect(stream.spec.target_route(), Purpose::target_of(stream)).await {
         Ok(client) => client,
-        Err(error) => return PartitionExit::target_unavailable(error.into()),
+        Err(error) => return Err(PartitionExit::target_unavailable(error.into())),
     };
-    let given = match launch.stop.unless_stopped(launch.committed.given(&shared.instances)).await {
+    let given = match launch.stop.unless_stopped(Box::pin(launch.committed.given(&shared.instances))).await {
         Ok(Ok(given)) => given,
-        Ok(Err(failure)) => return PartitionExit::target_unavailable(failure),
-        Err(exit) => return exit,
+        Ok(Err(failure)) => return Err(PartitionExit::target_unavailable(failure)),
+        Err(exit) => return Err(exit),
     };
     // Relays connect through the instance's own network only.
     let relaying = shared.relaying.clone().filter(|_| stream.spec.networks.source.is_none());
@@ -172,28 +179,32 @@ async fn connect_and_copy(mut launch: Launch) -> PartitionExit {
     }
     let has_relays =
         |source: &RelayedSource| !source.relaying.relays.relays_for(&source.place, &source.partition).is_empty();
-    let start = match launch.stop.unless_stopped(broker_clock::start(&launch.committed, &source_client)).await {
+    let start = match launch.stop.unless_stopped(Box::pin(broker_clock::start(&launch.committed, &source_client))).await
+    {
         Ok(Ok(start)) => start,
         // Relays may reach a broker that this node does not.
         Ok(Err(error)) if broker_clock::may_pass(&error) && !relayed.as_ref().is_some_and(has_relays) => {
-            return PartitionExit::source_unavailable(error.into());
+            return Err(PartitionExit::source_unavailable(error.into()));
         }
         Ok(Err(error)) => {
             tracing::warn!(%error, "failed to read the clock of the source's broker: it counts as synchronous");
             partition.start
         }
-        Err(exit) => return exit,
+        Err(exit) => return Err(exit),
     };
     let subscription = subscription(stream, partition);
     let clock =
         broker_clock::follow(source_client.clone(), partition.source_broker(id).to_owned(), Arc::clone(&launch.gauge));
     let ends = Ends { source: source_client, subscription, relayed, target: target_client };
     launch.committed.partition.start = start;
-    tokio::select! {
-        biased;
-        exit = ends::run(job(launch, given), ends).instrument(whose) => exit,
-        never = clock => match never {},
-    }
+    let copying = ends::run(job(launch, given), ends).instrument(whose);
+    Ok(Box::pin(async move {
+        tokio::select! {
+            biased;
+            exit = copying => exit,
+            never = clock => match never {},
+        }
+    }))
 }
 
 /// Rules that a relay may apply near the source: the filters, and only if the same rules apply to every offset.

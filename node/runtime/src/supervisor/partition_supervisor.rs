@@ -32,15 +32,14 @@ use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, StreamSpec};
-use causeway_replication::clock;
 use causeway_replication::gauge::{PartitionFigures, PartitionGauge};
 use causeway_replication::lease::{Lease, LeaseGuard, LeaseLost};
-use causeway_replication::{InFlight, PartitionExit, StopSignal};
+use causeway_replication::{InFlight, PartitionExit, StopSignal, clock};
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-pub use self::restart::{Drain, ListSettled};
+use super::reconcile::{action, affected};
 use crate::proposer::Proposer;
 use crate::status::StatusBoard;
 use crate::supervisor::back_off::BackOff;
@@ -48,15 +47,17 @@ use crate::supervisor::exits::{EndedRun, FailureStreak, RestartDecision, Shown, 
 use crate::supervisor::launch::{Launch, PartitionSnapshot, Shared};
 use crate::supervisor::partition_actor::{PartitionActor, RunEnded};
 use crate::supervisor::progress_board::ProgressBoard;
-use crate::supervisor::reconcile::{Action, Run, RunVersions, Running, reconcile, still_backs_off, versions_to_run};
+use crate::supervisor::reconcile::{Action, Run, RunVersions, Running, still_backs_off, versions_to_run};
 use crate::supervisor::target_locks::TargetLocks;
 use crate::supervisor::throttles::{StreamThrottles, share_history};
 use crate::supervisor::view_changes::{ViewChanged, view_changes};
 
+pub use self::restart::{Drain, ListSettled};
+
 /// Changes of the committed state within this time cause one reconciliation.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Maximum number of partitions started at once. The others follow after [`PAUSE`].
+/// Number of partitions started at once, or an eighth of those that are due. The others follow after [`PAUSE`].
 const STARTS_AT_ONCE: usize = 128;
 
 /// Timeout of a proposal.
@@ -163,8 +164,10 @@ pub struct PartitionSupervisor<P> {
     running: Running,
     slots: BTreeMap<PartitionId, RunHandle>,
     memory: BTreeMap<PartitionId, RetryState>,
-    /// Partitions that have a gauge on the board.
-    shown: BTreeSet<PartitionId>,
+    /// State of the last reconciliation.
+    seen: Arc<State>,
+    /// Partitions to reconcile even if the state has not changed.
+    due: BTreeSet<PartitionId>,
     locks: TargetLocks,
     paces: StreamThrottles,
     next_arbiter: usize,
@@ -184,7 +187,8 @@ impl<P: Proposer> PartitionSupervisor<P> {
             running: Running::default(),
             slots: BTreeMap::new(),
             memory: BTreeMap::new(),
-            shown: BTreeSet::new(),
+            seen: Arc::default(),
+            due: BTreeSet::new(),
             locks: TargetLocks::default(),
             paces: StreamThrottles::default(),
             next_arbiter: 0,
@@ -195,39 +199,56 @@ impl<P: Proposer> PartitionSupervisor<P> {
         }
     }
 
-    fn reconcile_now(&mut self, context: &mut Context<Self>) {
+    /// Returns the number of partitions that it has looked at.
+    fn reconcile_now(&mut self, context: &mut Context<Self>) -> usize {
         if self.draining {
-            return;
+            return 0;
         }
         // Taken before the view, so that the view contains everything committed before this lease period began.
         let lease = self.deps.lease.lease_guard();
-        let view = self.deps.proposer.view();
-        let me = self.deps.me;
-        self.forget_what_is_over(&view);
+        let (me, view) = (self.deps.me, self.deps.proposer.view());
+        let before = std::mem::replace(&mut self.seen, Arc::clone(&view));
+        let mut due = affected(&before, &view);
+        due.append(&mut self.due);
+        self.running.releases.keep_current(me, &view);
         self.deps.shared.instances.keep_current(&view);
-        self.paces.keep_current(me, &view);
+        if !due.is_empty() || before.links != view.links {
+            self.paces.keep_current(me, &view);
+        }
         share_history(me, &view, &self.deps.shared.history);
-        let (mut starts, mut postponed) = (0, false);
-        for action in reconcile(me, &view, &self.running) {
-            match (action, &lease) {
-                (Action::Stop(id), _) => self.stop(&view, &id),
-                (Action::Start(id, _), Err(LeaseLost)) => self.wait_for_lease(&view, &id, context),
-                (Action::Start(id, versions), Ok(lease)) if starts < STARTS_AT_ONCE => {
-                    starts += 1;
-                    self.start(&view, &id, versions, lease.clone(), context);
+        let (mut room, mut postponed) = (STARTS_AT_ONCE.max(due.len() / 8), false);
+        for id in &due {
+            self.forget_what_is_over(&view, id);
+            match (action(me, &view, &self.running, id), &lease) {
+                (Some(Action::Stop(_)), _) => self.stop(&view, id),
+                (Some(Action::Start(id, _)), Err(LeaseLost)) => {
+                    self.wait_for_lease(&view, &id, context);
+                    self.due.insert(id);
                 }
-                (Action::Start(..), Ok(_)) => postponed = true,
+                (Some(Action::Start(_, versions)), Ok(lease)) if room > 0 => {
+                    room -= 1;
+                    self.start(&view, id, versions, lease.clone(), context);
+                }
+                (Some(Action::Start(id, _)), Ok(_)) => {
+                    postponed = true;
+                    self.due.insert(id);
+                }
                 // A process may rely on an ownership only after its own start has been committed.
-                (Action::Release(_) | Action::Renew(_), Err(LeaseLost)) => self.wake_with_lease(context),
-                (Action::Release(id), Ok(_)) => self.release(&view, &id, context),
-                (Action::Renew(id), Ok(_)) => self.renew(&view, &id, context),
-                (Action::Keep(_) | Action::Wait(_), _) => {}
+                (Some(Action::Release(id) | Action::Renew(id)), Err(LeaseLost)) => {
+                    self.wake_with_lease(context);
+                    self.due.insert(id);
+                }
+                (Some(Action::Release(_)), Ok(_)) => self.release(&view, id, context),
+                (Some(Action::Renew(_)), Ok(_)) => self.renew(&view, id, context),
+                // Whatever ends a wait makes the partition due again.
+                (Some(Action::Keep(_) | Action::Wait(_)) | None, _) => {}
             }
+            self.show_if_it_stands_still(&view, id);
         }
         if postponed {
             context.run_later(PAUSE, Self::reconcile);
         }
-        self.show_what_stands_still(&view);
+        due.len()
     }
 
     /// Shows that a partition waits for the lease, and reconciles again as soon as the node may write.
@@ -318,6 +339,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
 
     fn ended(&mut self, id: &PartitionId, exit: PartitionExit, context: &mut Context<Self>) {
         let (Some(run), Some(slot)) = (self.running.runs.remove(id), self.slots.remove(id)) else { return };
+        self.due.insert(id.clone());
         self.deps.progress.unwatch(id);
         slot.gauge.set_runs(false);
         self.runs.send_replace(self.running.runs.len());
@@ -365,6 +387,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
     fn rested(&mut self, id: &PartitionId, versions: RunVersions, context: &mut Context<Self>) {
         if self.running.backing_off.get(id) == Some(&versions) {
             self.running.backing_off.remove(id);
+            self.due.insert(id.clone());
             self.reconcile(context);
         }
     }
@@ -391,50 +414,40 @@ impl<P: Proposer> PartitionSupervisor<P> {
         context.spawn(proposal.into_actor(self).map(|(), supervisor, context| supervisor.reconcile(context)));
     }
 
-    /// Drops back-offs that no longer apply, and the state of partitions that this node no longer owns.
-    fn forget_what_is_over(&mut self, view: &State) {
+    /// Drops a back-off that no longer applies, and the state of a partition that this node no longer owns.
+    fn forget_what_is_over(&mut self, view: &State, id: &PartitionId) {
         let me = self.deps.me;
-        let Running { runs, backing_off, releases } = &mut self.running;
-        releases.keep_current(me, view);
-        let ours = |id: &PartitionId| view.partitions.get(id).is_some_and(|partition| partition.owner == Some(me));
-        backing_off.retain(|id, rest| {
-            let partition = view.partitions.get(id);
-            let committed = partition.and_then(|partition| versions_to_run(me, view, id, partition));
-            committed.is_some_and(|committed| still_backs_off(*rest, committed))
-        });
-        self.memory.retain(|id, _| ours(id) || runs.contains_key(id));
-        let board = &self.deps.board;
-        self.shown.retain(|id| {
-            let keep = ours(id) || runs.contains_key(id);
-            if !keep {
-                board.remove(id);
-            }
-            keep
-        });
-    }
-
-    /// Shows why partitions of this node are not running: faulted, paused or moving.
-    fn show_what_stands_still(&mut self, view: &State) {
-        for (id, partition) in &view.partitions {
-            if partition.owner != Some(self.deps.me) || self.running.runs.contains_key(id) {
-                continue;
-            }
-            let Some(stream) = view.stream_by_id(id.stream) else { continue };
-            if let Some(raised) = &partition.fault {
-                let (code, why) = (Some(raised.fault.code()), Some(raised.fault.to_string()));
-                self.gauge(id, view, raised.since).set_condition(RunState::Faulted, code, why, raised.since);
-            } else if stream.desired == DesiredState::Paused {
-                let since = stream.changed_at;
-                self.gauge(id, view, since).set_condition(RunState::Paused, None, None, since);
-            } else if let Some(node) = partition.moving_to.and_then(|to| view.nodes.get(&to)) {
-                let (why, now) = (format!("it moves to node {}", node.name), clock::now());
-                self.gauge(id, view, now).set_condition(RunState::Starting, None, Some(why), now);
-            }
+        let ours = view.partitions.get(id).filter(|partition| partition.owner == Some(me));
+        let committed = || versions_to_run(me, view, id, ours?);
+        if let Some(rest) = self.running.backing_off.get(id)
+            && !committed().is_some_and(|committed| still_backs_off(*rest, committed))
+        {
+            self.running.backing_off.remove(id);
+        }
+        if ours.is_none() && !self.running.runs.contains_key(id) {
+            self.memory.remove(id);
+            self.deps.board.remove(id);
         }
     }
 
-    fn gauge(&mut self, id: &PartitionId, view: &State, now: Timestamp) -> Arc<PartitionGauge> {
-        self.shown.insert(id.clone());
+    /// Shows why a partition of this node is not running: faulted, paused or moving.
+    fn show_if_it_stands_still(&self, view: &State, id: &PartitionId) {
+        let ours = view.partitions.get(id).filter(|partition| partition.owner == Some(self.deps.me));
+        let Some(partition) = ours.filter(|_| !self.running.runs.contains_key(id)) else { return };
+        let Some(stream) = view.stream_by_id(id.stream) else { return };
+        if let Some(raised) = &partition.fault {
+            let (code, why) = (Some(raised.fault.code()), Some(raised.fault.to_string()));
+            self.gauge(id, view, raised.since).set_condition(RunState::Faulted, code, why, raised.since);
+        } else if stream.desired == DesiredState::Paused {
+            let since = stream.changed_at;
+            self.gauge(id, view, since).set_condition(RunState::Paused, None, None, since);
+        } else if let Some(node) = partition.moving_to.and_then(|to| view.nodes.get(&to)) {
+            let (why, now) = (format!("it moves to node {}", node.name), clock::now());
+            self.gauge(id, view, now).set_condition(RunState::Starting, None, Some(why), now);
+        }
+    }
+
+    fn gauge(&self, id: &PartitionId, view: &State, now: Timestamp) -> Arc<PartitionGauge> {
         let epoch = view.partitions.get(id).map(|partition| partition.epoch).unwrap_or_default();
         self.deps.board.partition(id, epoch, now)
     }

@@ -84,6 +84,7 @@ pub async fn recognise<P: Proposer>(
             return BrokerCheck { view: &view, instance, client, listed, topic: Some(topic) }.run(proposer).await;
         }
     };
+    let _turn = instances.verified.turn(instance).await;
     if let Some(result) = instances.verified.recent(instance, &listed) {
         return result;
     }

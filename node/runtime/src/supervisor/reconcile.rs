@@ -17,7 +17,7 @@
 //! A partition is never started while an earlier run of it has not ended here (invariant OW-2). It is never released
 //! before that, nor started under an epoch that may have been released (invariant OW-6).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::ids::{Epoch, Generation, NodeId};
 use causeway_core::partition::{Partition, PartitionId};
@@ -75,31 +75,43 @@ pub enum Action {
 /// Returns one action for every partition that runs here, should run here, or is to be released.
 #[must_use]
 pub fn reconcile(me: NodeId, view: &State, running: &Running) -> Vec<Action> {
-    let mut actions = Vec::new();
-    for (id, run) in &running.runs {
-        let committed = view.partitions.get(id).and_then(|partition| versions_to_run(me, view, id, partition));
-        actions.push(match (committed == Some(run.versions), run.stopping) {
+    let others = view.partitions.keys().filter(|id| !running.runs.contains_key(id));
+    running.runs.keys().chain(others).filter_map(|id| action(me, view, running, id)).collect()
+}
+
+/// The action for one partition.
+#[must_use]
+pub fn action(me: NodeId, view: &State, running: &Running, id: &PartitionId) -> Option<Action> {
+    let partition = view.partitions.get(id).filter(|partition| partition.owner == Some(me));
+    let versions = partition.and_then(|partition| versions_to_run(me, view, id, partition));
+    if let Some(run) = running.runs.get(id) {
+        return Some(match (versions == Some(run.versions), run.stopping) {
             (_, true) => Action::Wait(id.clone()),
             (true, false) => Action::Keep(id.clone()),
             (false, false) => Action::Stop(id.clone()),
         });
     }
-    for (id, partition) in &view.partitions {
-        if running.runs.contains_key(id) || partition.owner != Some(me) {
-            continue;
-        }
-        let versions = versions_to_run(me, view, id, partition).filter(|_| !partition.queue.phase.is_over());
-        let rests = |versions| running.backing_off.get(id).is_some_and(|rest| still_backs_off(*rest, versions));
-        actions.push(match (versions, running.releases.stage(id, partition.epoch)) {
-            (None, _) if partition.moving_to.is_none() => continue,
-            (_, Stage::Waits) => Action::Wait(id.clone()),
-            (None, _) => Action::Release(id.clone()),
-            (Some(_), Stage::InDoubt) => Action::Renew(id.clone()),
-            (Some(versions), Stage::Held) if rests(versions) => Action::Wait(id.clone()),
-            (Some(versions), Stage::Held) => Action::Start(id.clone(), versions),
-        });
+    let partition = partition?;
+    let rests = |versions| running.backing_off.get(id).is_some_and(|rest| still_backs_off(*rest, versions));
+    Some(match (versions.filter(|_| !partition.queue.phase.is_over()), running.releases.stage(id, partition.epoch)) {
+        (None, _) if partition.moving_to.is_none() => return None,
+        (_, Stage::Waits) => Action::Wait(id.clone()),
+        (None, _) => Action::Release(id.clone()),
+        (Some(_), Stage::InDoubt) => Action::Renew(id.clone()),
+        (Some(versions), Stage::Held) if rests(versions) => Action::Wait(id.clone()),
+        (Some(versions), Stage::Held) => Action::Start(id.clone(), versions),
+    })
+}
+
+/// Partitions whose action may be another one than in an earlier state.
+#[must_use]
+pub fn affected(before: &State, view: &State) -> BTreeSet<PartitionId> {
+    if !view.connects_like(before) {
+        return before.partitions.keys().chain(view.partitions.keys()).cloned().collect();
     }
-    actions
+    let streams = view.streams_changed_since(before).into_iter();
+    let partitions = streams.flat_map(|stream| before.partitions_of(stream).chain(view.partitions_of(stream)));
+    partitions.map(|(id, _)| id.clone()).collect()
 }
 
 /// Versions with which this node should run a partition; none if it should not run it. A partition whose source queue

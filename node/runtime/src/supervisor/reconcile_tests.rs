@@ -362,8 +362,8 @@ proptest! {
             .collect();
         let runs: BTreeMap<_, _> = world.running.runs.iter().map(|(id, run)| (id.clone(), run.versions)).collect();
         prop_assert_eq!(&runs, &committed);
-        let mut mine = state.partitions.values().filter(|partition| partition.owner == Some(ME));
-        prop_assert!(mine.all(|partition| partition.moving_to.is_none()), "something was not let go of");
+        let mine = || state.partitions.values().filter(|partition| partition.owner == Some(ME));
+        prop_assert!(mine().all(|partition| partition.moving_to.is_none()), "something was not let go of");
         let actions = reconcile(ME, state, &world.running);
         prop_assert!(actions.iter().all(|action| matches!(action, Action::Keep(_))), "{:?}", actions);
         // Later proposals arrive too late.

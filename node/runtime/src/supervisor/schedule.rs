@@ -4,22 +4,32 @@
 //! successful check. After a failed check it is due sooner: after 1 s, doubling up to the interval. Pure: time comes
 //! from the caller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
 use causeway_core::ids::StreamId;
+use causeway_core::shared_map::SharedMap;
 use causeway_core::state::State;
-use causeway_core::stream::{DesiredState, StreamSpec};
+use causeway_core::stream::{DesiredState, Stream};
 use tokio::time::Instant;
 
 /// Pause after the first failure.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 
+/// More streams than this are checked at the same time, so that they share the answers of the brokers.
+const MANY: usize = 64;
+
 #[derive(Debug)]
 pub struct Schedule {
     interval: Duration,
     streams: BTreeMap<StreamId, Entry>,
+    /// Streams that are not being checked, in their order.
+    queue: BTreeSet<(bool, Instant, StreamId)>,
+    /// State that `streams` follow.
+    seen: State,
+    /// Time of the next check of all streams, if there are many.
+    round: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -34,45 +44,44 @@ struct Entry {
     retry: Backoff,
 }
 
+impl Entry {
+    fn place(&self, id: StreamId) -> (bool, Instant, StreamId) {
+        (self.was_checked, self.due, id)
+    }
+}
+
 impl Schedule {
     #[must_use]
     pub fn new(interval: Duration) -> Self {
-        Self { interval, streams: BTreeMap::new() }
+        Self { interval, streams: BTreeMap::new(), queue: BTreeSet::new(), seen: State::default(), round: None }
     }
 
     /// Follows the committed state. Returns the streams that need no more checks, because they are paused or deleted.
     pub fn follow(&mut self, view: &State, now: Instant) -> Vec<StreamId> {
-        let running = view.streams.values().filter(|stream| stream.desired == DesiredState::Running);
-        let versions =
-            |spec: &StreamSpec| [spec.source_route(), spec.target_route()].map(|way| view.connection_version(way));
-        let mut wanted: BTreeMap<StreamId, [Option<u64>; 2]> =
-            running.map(|stream| (stream.id, versions(&stream.spec))).collect();
-        let mut gone = Vec::new();
-        self.streams.retain(|id, entry| match wanted.remove(id) {
-            None => {
-                gone.push(*id);
-                false
-            }
-            Some(versions) => {
-                if entry.versions != versions {
-                    (entry.versions, entry.due) = (versions, now);
-                    entry.retry.succeeded();
-                }
-                true
-            }
+        let (before, none) = (std::mem::replace(&mut self.seen, view.clone()), SharedMap::default());
+        let runs = |stream: &&Stream| stream.desired == DesiredState::Running;
+        let ended = view.streams.changes_since(&before.streams).filter_map(|change| {
+            let id = change.before.filter(runs)?.id;
+            change.now.filter(runs).is_none_or(|stream| stream.id != id).then_some(id)
         });
-        for (id, versions) in wanted {
-            self.streams.insert(
-                id,
-                Entry {
-                    versions,
-                    due: now,
-                    was_checked: false,
-                    looking: false,
-                    failing: false,
-                    retry: Backoff::new(FIRST_RETRY, self.interval),
-                },
-            );
+        let gone: Vec<StreamId> = ended.collect();
+        for id in &gone {
+            if let Some(entry) = self.streams.remove(id) {
+                self.queue.remove(&entry.place(*id));
+            }
+        }
+        let known = if view.connects_like(&before) { &before.streams } else { &none };
+        for Stream { id, spec, .. } in view.streams.changes_since(known).filter_map(|change| change.now.filter(runs)) {
+            let versions = [spec.source_route(), spec.target_route()].map(|way| view.connection_version(way));
+            let retry = Backoff::new(FIRST_RETRY, self.interval);
+            let new = Entry { versions, due: now, was_checked: false, looking: false, failing: false, retry };
+            let entry = self.streams.entry(*id).or_insert(new);
+            if entry.versions != versions {
+                self.queue.remove(&entry.place(*id));
+                (entry.versions, entry.due) = (versions, now);
+                entry.retry.succeeded();
+            }
+            self.queue.extend((!entry.looking).then(|| entry.place(*id)));
         }
         gone
     }
@@ -80,31 +89,31 @@ impl Schedule {
     /// Starts checks of streams that are due, at most `room` of them, longest due first. New streams go before all
     /// others, because they copy nothing until then.
     pub fn begin(&mut self, now: Instant, room: usize) -> Vec<StreamId> {
-        if room == 0 {
-            return Vec::new();
+        let due = self.queue.iter().take_while(|(_, due, _)| *due <= now);
+        let begun: Vec<StreamId> = due.take(room).map(|(.., id)| *id).collect();
+        let round = self.round.filter(|round| *round > now && self.streams.len() > MANY);
+        let next = *self.round.insert(round.unwrap_or(now + self.interval));
+        for id in &begun {
+            let Some(entry) = self.streams.get_mut(id) else { continue };
+            self.queue.remove(&entry.place(*id));
+            // A change during the check, or its failure, makes the stream due sooner.
+            (entry.was_checked, entry.looking, entry.due) = (true, true, next);
         }
-        let mut due: Vec<_> = self.streams.iter_mut().filter(|(_, entry)| !entry.looking && entry.due <= now).collect();
-        due.sort_by_key(|(_, entry)| (entry.was_checked, entry.due));
-        let begun = due.into_iter().take(room).map(|(id, entry)| {
-            (entry.was_checked, entry.looking) = (true, true);
-            // A change during the check makes the stream due again. Otherwise the end of the check sets the time.
-            entry.due = now + self.interval;
-            *id
-        });
-        begun.collect()
+        begun
     }
 
     /// Ends a check. Returns whether it is the first failure after a success.
     pub fn finish(&mut self, stream: StreamId, success: bool, now: Instant) -> bool {
         let Some(entry) = self.streams.get_mut(&stream) else { return false };
+        self.queue.remove(&entry.place(stream));
         entry.looking = false;
         if success {
-            entry.failing = false;
             entry.retry.succeeded();
-            return false;
+        } else {
+            entry.due = entry.due.min(now + entry.retry.failed());
         }
-        entry.due = entry.due.min(now + entry.retry.failed());
-        !std::mem::replace(&mut entry.failing, true)
+        self.queue.insert(entry.place(stream));
+        !std::mem::replace(&mut entry.failing, !success) && !success
     }
 
     /// Time until the next check of a stream.
@@ -116,7 +125,7 @@ impl Schedule {
     /// Time at which the next stream is due, ignoring those that are being checked.
     #[must_use]
     pub fn next_due(&self) -> Option<Instant> {
-        self.streams.values().filter(|entry| !entry.looking).map(|entry| entry.due).min()
+        self.queue.first().map(|(_, due, _)| *due)
     }
 }
 

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_core::ids::StreamId;
 use causeway_core::name::Name;
 use causeway_core::network::InstanceRoute;
 use causeway_core::partition::Partition;
@@ -66,17 +65,16 @@ async fn keep_unread(view: &watch::Receiver<Arc<State>>, instances: &Arc<ClientP
 
 /// Source queues of this node's partitions that nobody reads.
 fn unread(view: &State, board: &StatusBoard) -> BTreeMap<Broker, Vec<Unread>> {
-    let streams: BTreeMap<StreamId, &Stream> = view.streams.values().map(|stream| (stream.id, stream)).collect();
     let mut unread: BTreeMap<Broker, Vec<Unread>> = BTreeMap::new();
     let has_source = |partition: &Partition| !partition.queue.phase.is_over() && !partition.queue.is_replaced();
-    for (id, partition) in view.partitions.iter().filter(|(_, partition)| has_source(partition)) {
-        let Some(gauge) = board.gauge(id).filter(|gauge| gauge.is_unread()) else { continue };
-        let Some(spec) = streams.get(&id.stream).map(|stream| &stream.spec) else { continue };
+    for (id, gauge) in board.gauges(PartitionGauge::is_unread) {
+        let Some(partition) = view.partitions.get(&id).filter(|partition| has_source(partition)) else { continue };
+        let Some(Stream { spec, .. }) = view.stream_by_id(id.stream) else { continue };
         let InstanceRoute { instance, network } = spec.source_route();
         if view.uses_grpc(instance) {
             continue;
         }
-        let queue = partition.source(id).queue_id();
+        let queue = partition.source(&id).queue_id();
         let broker = (instance.clone(), network.cloned(), queue.broker.clone());
         let copied = partition.checkpoint.as_ref().map(|checkpoint| checkpoint.source_next);
         unread.entry(broker).or_default().push(Unread { topic: spec.source.topic.clone(), queue, gauge, copied });

@@ -17,6 +17,8 @@ type Key = (InstanceIdentity, String, QueueId);
 #[derive(Debug, Default)]
 pub struct TargetLocks {
     locks: BTreeMap<Key, Weak<Mutex<()>>>,
+    /// Number of locks in use when the others were last dropped.
+    kept: usize,
 }
 
 impl TargetLocks {
@@ -26,7 +28,10 @@ impl TargetLocks {
         if let Some(lock) = self.locks.get(&key).and_then(Weak::upgrade) {
             return lock;
         }
-        self.locks.retain(|_, lock| lock.strong_count() > 0);
+        if self.locks.len() >= self.kept.saturating_mul(2) {
+            self.locks.retain(|_, lock| lock.strong_count() > 0);
+            self.kept = self.locks.len();
+        }
         let lock = Arc::default();
         self.locks.insert(key, Arc::downgrade(&lock));
         lock

@@ -78,8 +78,8 @@ impl Changes {
         let changed: BTreeSet<_> = members_before.symmetric_difference(members).map(|(node, _)| node).collect();
         let member_changes = u64::try_from(changed.len()).unwrap_or(u64::MAX);
         let mut more = Counted { member_changes, ..Counted::default() };
-        for (id, partition) in &view.partitions {
-            let was = view_before.partitions.get(id);
+        for change in view.partitions.changes_since(&view_before.partitions) {
+            let (was, Some(partition)) = (change.before, change.now) else { continue };
             if partition.owner != Some(self.me) || was.is_some_and(|was| was.epoch == partition.epoch) {
                 continue;
             }

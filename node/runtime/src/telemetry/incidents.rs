@@ -23,36 +23,37 @@ enum Subject {
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
     /// Current errors, and since when. Includes faults of partitions on other nodes, so that a move counts nothing.
-    present: BTreeMap<Subject, (ErrorCode, Timestamp)>,
+    present: BTreeMap<StreamId, BTreeMap<Subject, (ErrorCode, Timestamp)>>,
     errors: BTreeMap<ErrorCode, u64>,
     source_gaps: BTreeMap<StreamId, u64>,
 }
 
 impl Incidents {
-    pub(super) fn look(&mut self, streams: &[StreamSurvey<'_>], board: &StatusBoard) {
-        let mut present = BTreeMap::new();
-        for stream in streams {
-            let whole = board.stream(stream.committed.id);
-            note(&mut present, || Subject::Stream(stream.committed.id), whole.as_ref());
-            for partition in &stream.partitions {
-                note(&mut present, || Subject::Partition(partition.id.clone()), Some(&partition.condition));
-            }
+    pub(super) fn look(&mut self, stream: &StreamSurvey<'_>, board: &StatusBoard) {
+        let (id, mut present) = (stream.committed.id, BTreeMap::new());
+        note(&mut present, || Subject::Stream(id), board.stream(id).as_ref());
+        for partition in &stream.partitions {
+            note(&mut present, || Subject::Partition(partition.id.clone()), Some(&partition.condition));
         }
-        let partitions = streams.iter().flat_map(|stream| &stream.partitions);
         let is_own = |owner| board.me().is_none_or(|me| owner == Some(me));
-        let own = partitions.filter(|partition| is_own(partition.committed.owner));
+        let own = stream.partitions.iter().filter(|partition| is_own(partition.committed.owner));
         let own: BTreeSet<&PartitionId> = own.map(|partition| partition.id).collect();
+        let before = self.present.remove(&id).unwrap_or_default();
         for (place, wrong) in &present {
             let is_own = match place {
                 Subject::Stream(_) => true,
                 Subject::Partition(id) => own.contains(id),
             };
-            if is_own && self.present.get(place) != Some(wrong) {
+            if is_own && before.get(place) != Some(wrong) {
                 self.count(place, wrong.0);
             }
         }
-        self.present = present;
-        self.source_gaps.retain(|id, _| streams.iter().any(|stream| stream.committed.id == *id));
+        self.present.insert(id, present);
+    }
+
+    pub(super) fn forget(&mut self, stream: StreamId) {
+        self.present.remove(&stream);
+        self.source_gaps.remove(&stream);
     }
 
     fn count(&mut self, place: &Subject, code: ErrorCode) {

@@ -197,6 +197,10 @@ metrics! {
         "Times that a relay went on with a source after a failure.";
     RELAY_FALLBACKS = Counter "causeway_relay_fallbacks_total", "fallbacks", &[],
         "Times that this node turned to reading a source directly because its relays failed.";
+    BROKER_REQUESTS = Counter "causeway_broker_requests_total", "requests", &["rocketmq", "address", "kind"],
+        "Requests of this node to a broker or name server of an instance: pull, send, offset, route or admin.";
+    BROKER_WAITS = Counter "causeway_broker_budget_wait_seconds_total", "seconds", &["rocketmq", "address"],
+        "Time that administrative requests of this node waited for the budget of a broker.";
     NETWORK_WAITS = Counter "causeway_network_wait_seconds_total", "seconds", &["network", "limit"],
         "Time that connections of this node waited for a limit of their network.";
     NETWORK_REFUSALS = Counter "causeway_network_refused_connections_total", "connections", &["network"],

@@ -8,8 +8,8 @@
 //! The history has one point for every ten seconds of the last hour. Memory is bounded: 360 points per stream, and only
 //! for existing streams. Unknown values are `None`, never zero.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
@@ -19,7 +19,8 @@ use causeway_core::state::State;
 use causeway_replication::gauge::PartitionFigures;
 
 use crate::status::StatusBoard;
-use crate::status::survey::{rpo_seconds, seconds_between, survey};
+use crate::status::changes::StreamChanges;
+use crate::status::survey::{rpo_seconds, seconds_between, survey_one};
 use crate::telemetry::incidents::Incidents;
 use crate::telemetry::totals::Totals;
 
@@ -63,25 +64,34 @@ pub struct RatePoint {
 /// Totals, rates and history of every stream.
 #[derive(Debug, Default)]
 pub struct RateHistory {
+    omits_points: bool,
     inner: Mutex<Inner>,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
     streams: BTreeMap<StreamId, StreamHistory>,
-    partitions: BTreeMap<PartitionId, PartitionHistory>,
+    changes: StreamChanges,
     incidents: Incidents,
 }
 
 #[derive(Debug, Default)]
 struct StreamHistory {
     totals: Totals,
+    /// Sorted. A partition that is silent for a while stays, because it has not restarted its counters.
+    partitions: Vec<(PartitionId, PartitionHistory)>,
+    /// Number of partitions whose source queue has not ended, and the others.
+    current: usize,
+    ended: BTreeSet<PartitionId>,
     /// The values of every partition are known.
     is_whole: bool,
-    recent: VecDeque<(Timestamp, Totals)>,
+    /// The latest samples have left out its partitions, because nothing had changed.
+    is_passed_over: bool,
+    recent: VecDeque<(Timestamp, Flow)>,
     /// Start of the current point.
-    point_start: Option<(Timestamp, Totals)>,
-    points: VecDeque<RatePoint>,
+    point_start: Option<(Timestamp, Flow)>,
+    /// Points that differ only in their time, as those of an idle stream, share the rest.
+    points: VecDeque<(Timestamp, Arc<RatePoint>)>,
 }
 
 #[derive(Debug, Default)]
@@ -89,55 +99,71 @@ struct PartitionHistory {
     /// Last counters of the gauge, and when they began.
     seen: Totals,
     counts_since: Timestamp,
-    recent: VecDeque<(Timestamp, Totals)>,
+    recent: VecDeque<(Timestamp, Flow)>,
+}
+
+/// The counters behind [`Rates`], in its order.
+type Flow = [u64; 5];
+
+fn flow(totals: &Totals) -> Flow {
+    let handled = [totals.filtered_messages, totals.looped_messages, totals.dead_letter_messages];
+    let handled = handled.into_iter().fold(totals.written_messages, u64::saturating_add);
+    [totals.read_messages, totals.written_messages, totals.read_bytes, totals.written_bytes, handled]
 }
 
 impl RateHistory {
+    /// Keeps totals and rates, and no history of the last hour.
+    #[must_use]
+    pub fn without_points() -> Self {
+        Self { omits_points: true, ..Self::default() }
+    }
+
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Samples every partition. A clock that was set back causes a gap and no false rate.
+    /// Samples the partitions of streams in which something has happened.
+    /// A clock that was set back causes a gap and no false rate.
     pub fn sample(&self, view: &State, board: &StatusBoard, now: Timestamp) {
-        let running = board.partitions();
-        let mut guard = self.lock();
-        let Inner { streams, partitions, incidents } = &mut *guard;
+        let Inner { streams, changes, incidents } = &mut *self.lock();
         board.look_at_owners(view, now);
-        incidents.look(&survey(view, board), board);
-        streams.retain(|id, _| view.stream_by_id(*id).is_some());
-        // A partition that is silent for a while has not restarted its counters.
-        partitions.retain(|id, _| running.contains_key(id) || view.partitions.contains_key(id));
-        for stream in view.streams.values() {
-            streams.entry(stream.id).or_default();
+        let changed = changes.take(view, board);
+        for &id in &changed.conditions {
+            let Some(stream) = view.stream_by_id(id) else {
+                streams.remove(&id);
+                incidents.forget(id);
+                continue;
+            };
+            incidents.look(&survey_one(view, board, stream), board);
+            let (ended, current): (Vec<_>, Vec<_>) =
+                view.partitions_of(id).partition(|(_, partition)| partition.queue.phase.is_over());
+            let history = streams.entry(id).or_default();
+            (history.current, history.ended) = (current.len(), ended.into_iter().map(|(id, _)| id.clone()).collect());
         }
-        for (id, figures) in &running {
-            let partition = partitions.entry(id.clone()).or_default();
-            let current = Totals::of(figures);
-            if partition.counts_since != figures.counts_since {
-                *partition = PartitionHistory { counts_since: figures.counts_since, ..PartitionHistory::default() };
+        for (id, stream) in streams {
+            let ends_point = !self.omits_points && !stream.is_within_point(now);
+            if !ends_point && !changed.conditions.contains(id) && !changed.counters.contains(id) {
+                stream.is_passed_over = true;
+                remember(&mut stream.recent, now, flow(&stream.totals));
+                continue;
             }
-            if let Some(stream) = streams.get_mut(&id.stream) {
-                stream.totals.add(&current.since(&partition.seen));
-            }
-            partition.seen = current;
-            remember(&mut partition.recent, now, current);
-        }
-        for (id, stream) in streams.iter_mut() {
-            let own = running.range(PartitionId::first_of(*id)..).take_while(|(partition, _)| partition.stream == *id);
-            let is_over =
-                |id: &PartitionId| view.partitions.get(id).is_some_and(|partition| partition.queue.phase.is_over());
-            let own = own.filter(|(partition, _)| !is_over(partition));
-            let figures: Vec<&PartitionFigures> = own.map(|(_, figures)| figures).collect();
-            let current = view.partitions_of(*id).filter(|(_, partition)| !partition.queue.phase.is_over());
-            let is_whole = figures.len() >= current.count();
+            stream.fill_in();
+            let reading = board.read();
+            let running = reading.of(*id);
+            running.iter().for_each(|(id, figures)| stream.add(id, figures, now));
+            let current = running.iter().filter(|(id, _)| !stream.ended.contains(id));
+            let figures: Vec<&PartitionFigures> = current.map(|(_, figures)| &**figures).collect();
+            let is_whole = figures.len() >= stream.current;
             if std::mem::replace(&mut stream.is_whole, is_whole) != is_whole {
                 // Messages copied while the owner was silent would appear as one large rate when it reports again.
                 stream.recent.clear();
                 stream.point_start = None;
             }
-            remember(&mut stream.recent, now, stream.totals);
-            stream.finish_point(&figures, now);
+            remember(&mut stream.recent, now, flow(&stream.totals));
+            if !self.omits_points {
+                stream.finish_point(&figures, now);
+            }
         }
     }
 
@@ -155,16 +181,41 @@ impl RateHistory {
         mean(&history.recent)
     }
 
+    /// Bytes a second that partitions write, for those of streams that write at least so many.
+    #[must_use]
+    pub fn busy_partitions(&self, least: f64) -> Vec<(PartitionId, f64)> {
+        let (mut inner, mut busy) = (self.lock(), Vec::new());
+        for stream in inner
+            .streams
+            .values_mut()
+            .filter(|stream| mean(&stream.recent).is_none_or(|rates| rates.written_bytes >= least))
+        {
+            stream.fill_in();
+            busy.extend(
+                stream
+                    .partitions
+                    .iter()
+                    .filter_map(|(id, partition)| Some((id.clone(), mean(&partition.recent)?.written_bytes))),
+            );
+        }
+        busy
+    }
+
     /// Average rates of a partition over the last seconds. None before two samples.
     #[must_use]
     pub fn partition_rates(&self, partition: &PartitionId) -> Option<Rates> {
-        mean(&self.lock().partitions.get(partition)?.recent)
+        let mut inner = self.lock();
+        let stream = inner.streams.get_mut(&partition.stream)?;
+        stream.fill_in();
+        mean(&stream.partitions.get(stream.position(partition).ok()?)?.1.recent)
     }
 
     /// History of the last hour, oldest first.
     #[must_use]
     pub fn snapshot(&self, stream: StreamId) -> Vec<RatePoint> {
-        self.lock().streams.get(&stream).map(|history| history.points.iter().copied().collect()).unwrap_or_default()
+        let inner = self.lock();
+        let points = inner.streams.get(&stream).into_iter().flat_map(|history| &history.points);
+        points.map(|(at, point)| RatePoint { at: *at, ..**point }).collect()
     }
 
     /// Number of times that streams and partitions became blocked or faulted, by code. Codes that never occurred are
@@ -186,29 +237,67 @@ impl RateHistory {
 }
 
 impl StreamHistory {
+    /// Gives the partitions the samples that have left them out.
+    fn fill_in(&mut self) {
+        if !std::mem::take(&mut self.is_passed_over) {
+            return;
+        }
+        for (_, PartitionHistory { recent, .. }) in &mut self.partitions {
+            let Some(&(last, flow)) = recent.back() else { continue };
+            self.recent.iter().filter(|(at, _)| *at > last).for_each(|(at, _)| remember(recent, *at, flow));
+        }
+    }
+
+    fn is_within_point(&self, now: Timestamp) -> bool {
+        self.point_start.is_some_and(|(started, _)| (0..POINT_MILLISECONDS).contains(&now.0.saturating_sub(started.0)))
+    }
+
+    fn position(&self, id: &PartitionId) -> Result<usize, usize> {
+        self.partitions.binary_search_by(|(known, _)| known.cmp(id))
+    }
+
+    fn add(&mut self, id: &PartitionId, figures: &PartitionFigures, now: Timestamp) {
+        let new = || PartitionHistory { counts_since: figures.counts_since, ..PartitionHistory::default() };
+        let position = self.position(id).unwrap_or_else(|position| {
+            self.partitions.insert(position, (id.clone(), new()));
+            position
+        });
+        let Some((_, partition)) = self.partitions.get_mut(position) else { return };
+        if partition.counts_since != figures.counts_since {
+            *partition = new();
+        }
+        let current = Totals::of(figures);
+        self.totals.add(&current.since(&partition.seen));
+        partition.seen = current;
+        remember(&mut partition.recent, now, flow(&current));
+    }
+
     fn finish_point(&mut self, figures: &[&PartitionFigures], now: Timestamp) {
         let Some((started, totals)) = self.point_start else {
-            self.point_start = Some((now, self.totals));
+            self.point_start = Some((now, flow(&self.totals)));
             return;
         };
         let covered = now.0.saturating_sub(started.0);
-        if (0..POINT_MILLISECONDS).contains(&covered) {
+        if self.is_within_point(now) {
             return;
         }
         // A much longer period means that the process was suspended or the clock was set, and the average would be
         // wrong.
         let believable = (0..POINT_MILLISECONDS.saturating_mul(2)).contains(&covered);
-        let rates = if believable && self.is_whole { between((started, totals), (now, self.totals)) } else { None };
+        let rates =
+            if believable && self.is_whole { between((started, totals), (now, flow(&self.totals))) } else { None };
         if self.points.len() >= MAXIMUM_POINTS {
             self.points.pop_front();
         }
-        self.points.push_back(RatePoint {
+        let point = RatePoint {
             at: now,
             rates,
             lag_messages: lag_messages(figures).filter(|_| self.is_whole),
             lag_seconds: lag_seconds(figures, now).filter(|_| self.is_whole),
-        });
-        self.point_start = Some((now, self.totals));
+        };
+        let same = self.points.back().map(|(_, last)| last).filter(|last| RatePoint { at: now, ..***last } == point);
+        self.points.push_back((now, same.map_or_else(|| Arc::new(point), Arc::clone)));
+        self.point_start = Some((now, flow(&self.totals)));
     }
 }
 
@@ -245,7 +334,7 @@ fn worst(figures: &[&PartitionFigures], value: impl Fn(&PartitionFigures) -> Opt
     rest.iter().try_fold(value(first)?, |worst, figures| Some(worst.max(value(figures)?)))
 }
 
-fn remember(recent: &mut VecDeque<(Timestamp, Totals)>, now: Timestamp, totals: Totals) {
+fn remember(recent: &mut VecDeque<(Timestamp, Flow)>, now: Timestamp, totals: Flow) {
     match recent.back() {
         Some((last, _)) if *last == now => return,
         Some((last, _)) if *last > now => recent.clear(),
@@ -257,25 +346,22 @@ fn remember(recent: &mut VecDeque<(Timestamp, Totals)>, now: Timestamp, totals: 
     recent.push_back((now, totals));
 }
 
-fn mean(recent: &VecDeque<(Timestamp, Totals)>) -> Option<Rates> {
+fn mean(recent: &VecDeque<(Timestamp, Flow)>) -> Option<Rates> {
     between(*recent.front()?, *recent.back()?)
 }
 
-fn between((start, before): (Timestamp, Totals), (end, after): (Timestamp, Totals)) -> Option<Rates> {
+fn between((start, before): (Timestamp, Flow), (end, after): (Timestamp, Flow)) -> Option<Rates> {
     let milliseconds = u64::try_from(end.0.checked_sub(start.0)?).ok().filter(|elapsed| *elapsed > 0)?;
     let seconds = Duration::from_millis(milliseconds).as_secs_f64();
-    let grown = after.since(&before);
-    let rate = |count: u64| causeway_core::format::approximate(count) / seconds;
+    // A counter that is lower than before has restarted at zero.
+    let grown = after.into_iter().zip(before).map(|(after, before)| after.checked_sub(before).unwrap_or(after));
+    let mut rates = grown.map(|count| causeway_core::format::approximate(count) / seconds);
     Some(Rates {
-        read_messages: rate(grown.read_messages),
-        written_messages: rate(grown.written_messages),
-        read_bytes: rate(grown.read_bytes),
-        written_bytes: rate(grown.written_bytes),
-        handled_messages: rate(
-            [grown.written_messages, grown.filtered_messages, grown.looped_messages, grown.dead_letter_messages]
-                .into_iter()
-                .fold(0, u64::saturating_add),
-        ),
+        read_messages: rates.next()?,
+        written_messages: rates.next()?,
+        read_bytes: rates.next()?,
+        written_bytes: rates.next()?,
+        handled_messages: rates.next()?,
     })
 }
 

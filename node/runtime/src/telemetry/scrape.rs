@@ -14,17 +14,16 @@ use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_core::verified::DifferenceKind;
 use causeway_replication::gauge::PartitionFigures;
-use causeway_rocketmq::Tally;
+use causeway_rocketmq::{Requests, Tally};
 
 use crate::status::StatusBoard;
-use crate::status::survey::{PartitionSurvey, StreamSurvey, survey};
+use crate::status::survey::{PartitionSurvey, StreamSurvey, survey_one};
 use crate::telemetry::members::{Membership, membership};
-use crate::telemetry::names;
 use crate::telemetry::names::{Metric, class};
-use crate::telemetry::process;
 use crate::telemetry::rates::{RateHistory, checkpoint_age_seconds, lag_messages, lag_seconds, worst_rpo_seconds};
 use crate::telemetry::series::{Labels, Series};
 use crate::telemetry::totals::Totals;
+use crate::telemetry::{names, process};
 
 /// Input of a scrape.
 #[derive(Debug, Clone, Copy)]
@@ -39,6 +38,8 @@ pub struct Sources<'a> {
     pub history: &'a RateHistory,
     /// Waits and refusals caused by the limits of each network.
     pub networks: &'a [(Name, Tally)],
+    /// Requests by instance and address.
+    pub requests: &'a [(Name, String, Requests)],
     /// Status of the Raft group; none if unknown.
     pub raft: Option<&'a RaftStatus>,
     /// Membership of this node; none if unknown.
@@ -69,8 +70,9 @@ pub const STATES: [(RunState, &str); 9] = [
 /// Collects all metrics.
 pub fn collect(page: &mut dyn Series, sources: &Sources<'_>, options: ScrapeOptions) {
     page.count(&names::BUILD_INFORMATION, &[("version", env!("CARGO_PKG_VERSION"))], 1);
-    let everywhere = survey(sources.view, sources.everywhere);
-    for (stream, everywhere) in survey(sources.view, sources.board).into_iter().zip(&everywhere) {
+    for committed in sources.view.streams.values() {
+        let [stream, everywhere] =
+            [sources.board, sources.everywhere].map(|board| survey_one(sources.view, board, committed));
         let spec = &stream.committed.spec;
         let labels = [
             ("stream", spec.name.as_str()),
@@ -82,7 +84,7 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>, options: ScrapeOpti
         } else {
             whole(page, &labels, &stream, sources);
         }
-        states(page, &labels, everywhere, sources.member.as_ref());
+        states(page, &labels, &everywhere, sources.member.as_ref());
         page.count(&names::SOURCE_GAPS, &labels, sources.history.source_gaps(stream.committed.id));
     }
     let errors = sources.history.errors();
@@ -90,6 +92,13 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>, options: ScrapeOpti
         // Includes codes that never occurred: the first increase of a series that starts at 1 would be invisible.
         let count = errors.get(code).copied().unwrap_or(0);
         page.count(&names::ERRORS, &[("class", class(*code)), ("code", &code.to_string())], count);
+    }
+    for (instance, address, Requests { counts, waited }) in sources.requests {
+        let [instance, address] = [("rocketmq", instance.as_str()), ("address", address.as_str())];
+        for (kind, count) in counts {
+            page.count(&names::BROKER_REQUESTS, &[instance, address, ("kind", kind.word())], *count);
+        }
+        page.add(&names::BROKER_WAITS, &[instance, address], Some(waited.as_secs_f64()));
     }
     sources.networks.iter().for_each(|(network, tally)| limits(page, network, tally));
     if let Some(raft) = sources.raft {

@@ -125,6 +125,7 @@ fn scrape(queues: bool) -> String {
     let raft = RaftStatus { term: 4, applied: 1_204, committed: 1_206, dropped_messages: 2, ..RaftStatus::default() };
     let part = Part::default();
     let sources = Sources {
+        requests: &[],
         view: &view,
         board: &board,
         everywhere: &board,
@@ -202,6 +203,7 @@ fn a_partition_counts_where_its_owner_is_and_a_stream_has_one_state_everywhere()
         let member = Some(Membership { me: number, figures: &figures, ..part.member() });
         let (raft, now) = (None, Timestamp(0));
         let sources = Sources {
+            requests: &[],
             view: &view,
             board: own,
             everywhere: &everywhere,
@@ -238,7 +240,8 @@ fn a_sum_over_nodes_counts_rewinds_parked_messages_and_faults_once() {
             let figures = NodeFigures { leads: me == 2, ..part.figures.clone() };
             let member = Some(Membership { me: NodeId(me), figures: &figures, ..part.member() });
             let (everywhere, history, networks, raft, now) = (&board, &history, &[][..], None, Timestamp(1_000));
-            let sources = Sources { view: &view, board: &board, everywhere, history, networks, raft, member, now };
+            let sources =
+                Sources { requests: &[], view: &view, board: &board, everywhere, history, networks, raft, member, now };
             let text = render(&sources, ScrapeOptions::default());
             let line = text.lines().find(|line| line.starts_with(&format!("{metric}{{")) && !line.ends_with(" 0"));
             line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
@@ -254,6 +257,7 @@ fn an_empty_node_answers_what_it_knows() {
     let (view, board, history) = (State::default(), StatusBoard::default(), RateHistory::new());
     let tally = Tally { sending: Duration::from_millis(1_500), given_up: 2, ..Tally::default() };
     let sources = Sources {
+        requests: &[],
         view: &view,
         board: &board,
         everywhere: &board,
@@ -309,7 +313,7 @@ fn every_series_that_an_alert_counts_is_there_from_the_start() {
     let (raft, member) = (Some(&raft), Some(part.member()));
     let (everywhere, networks) = (&board, &[][..]);
     let (view, board, history) = (&view, &board, &history);
-    let sources = Sources { view, board, everywhere, history, networks, raft, member, now };
+    let sources = Sources { requests: &[], view, board, everywhere, history, networks, raft, member, now };
     let text = render(&sources, ScrapeOptions::default());
     let series: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
     // Those of buses are added by their own crate, and tested in `tests/tests/buses`.
@@ -338,6 +342,7 @@ fn a_stream_that_is_blocked_without_a_partition_shows_it() {
     board.set_stream(STREAM, Some(Condition { state: RunState::Blocked, since, why: None, code }));
     history.sample(&view, &board, Timestamp(1_000));
     let sources = Sources {
+        requests: &[],
         view: &view,
         board: &board,
         everywhere: &board,

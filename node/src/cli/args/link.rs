@@ -25,6 +25,9 @@ pub enum LinkCommand {
     Show {
         /// Its name
         name: String,
+        /// List every stream, also of a large link
+        #[arg(long)]
+        all: bool,
     },
     /// Compare everything that both ends of a link's streams hold; the result is written into the audit trail
     Verify {

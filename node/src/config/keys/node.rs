@@ -134,6 +134,14 @@ pub(super) const KEYS: &[Key] = &[
          that one lost connection disturbs few of them.",
     ),
     integer(
+        "connection.admin_requests_per_second",
+        2_000,
+        100,
+        100_000,
+        "Administrative requests that this node sends to one broker; further ones wait. What is not used is saved for \
+         30 seconds. Pulls, sends and the offsets of groups never wait.",
+    ),
+    integer(
         "verification.messages_per_second",
         100,
         0,

@@ -1,9 +1,10 @@
 //! Computes how far a group can move at the target, or why it stays.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::state::State;
+use causeway_core::stream::StreamSpec;
 use causeway_core::topic::Endpoint;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
@@ -133,25 +134,45 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     }
 
     fn is_copied_back(&self, place: &TopicQueue) -> bool {
-        let streams = self.view.streams_from(&self.link.spec.name, self.way.0).map(|stream| &stream.spec);
-        let mut into_place = streams.filter(|spec| spec.target.topic == place.topic);
-        into_place.any(|spec| is_copied(self.view, &spec.target, &spec.source))
+        let topics = self.copied_back.get_or_init(|| {
+            let (readers, streams) = (Readers::of(self.view), self.view.streams_from(&self.link.spec.name, self.way.0));
+            let back = streams.map(|stream| &stream.spec).filter(|spec| readers.copy(&spec.target, &spec.source));
+            back.map(|spec| spec.target.topic.as_str()).collect()
+        });
+        topics.contains(place.topic.as_str())
     }
 }
 
-/// True if streams copy one topic into another, directly or through further topics.
-fn is_copied(view: &State, from: &Endpoint, to: &Endpoint) -> bool {
-    let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
-    while let Some(end) = next.pop() {
-        let instances = aliases(view, &end.instance);
-        let is_same = |other: &Endpoint| other.topic == end.topic && instances.contains(&other.instance);
-        if is_same(to) {
-            return true;
+/// All streams, by the name of their source topic.
+struct Readers<'a> {
+    view: &'a State,
+    streams: BTreeMap<&'a str, Vec<&'a StreamSpec>>,
+}
+
+impl<'a> Readers<'a> {
+    fn of(view: &'a State) -> Self {
+        let mut streams: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for stream in view.streams.values() {
+            streams.entry(&stream.spec.source.topic).or_default().push(&stream.spec);
         }
-        let readers = view.streams.values().map(|stream| &stream.spec).filter(|spec| is_same(&spec.source));
-        next.extend(readers.map(|spec| &spec.target).filter(|target| seen.insert(*target)));
+        Self { view, streams }
     }
-    false
+
+    /// True if streams copy one topic into another, directly or through further topics.
+    fn copy(&self, from: &Endpoint, to: &Endpoint) -> bool {
+        let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
+        while let Some(end) = next.pop() {
+            let instances = aliases(self.view, &end.instance);
+            let is_same = |other: &Endpoint| other.topic == end.topic && instances.contains(&other.instance);
+            if is_same(to) {
+                return true;
+            }
+            let readers =
+                self.streams.get(end.topic.as_str()).into_iter().flatten().filter(|spec| is_same(&spec.source));
+            next.extend(readers.map(|spec| &spec.target).filter(|target| seen.insert(*target)));
+        }
+        false
+    }
 }
 
 #[cfg(test)]
@@ -172,7 +193,7 @@ mod tests {
                 let spec = &mut view.streams.get_mut(&name(stream)).unwrap().spec;
                 (spec.source, spec.target) = (end(source), end(target));
             }
-            is_copied(&view, &end("hohhot/refunds"), &end("qingdao/refunds"))
+            Readers::of(&view).copy(&end("hohhot/refunds"), &end("qingdao/refunds"))
         };
         assert!(!is_copied_back(&[]));
         assert!(is_copied_back(&[("hohhot/refunds", "qingdao/refunds")]));

@@ -127,6 +127,17 @@ fn taken<T>(records: impl IntoIterator<Item = Record>, take: Take<T>) -> Result<
     records.into_iter().filter_map(|record| take(&record).transpose()).collect()
 }
 
+/// Reads the next part of several logs concurrently.
+pub(super) async fn together<'a, K: Clone + 'a, T>(
+    client: &Client,
+    logs: impl Iterator<Item = (&'a K, &'a Log)>,
+    subscription: Option<&Subscription>,
+    take: Take<T>,
+) -> Vec<(K, Result<Reading<T>, RequestError>)> {
+    let readings = logs.map(|(key, log)| async move { (key.clone(), log.read(client, subscription, take).await) });
+    futures::stream::iter(readings).buffer_unordered(CONCURRENCY).collect().await
+}
+
 #[cfg(test)]
 mod tests {
     use causeway_rocketmq::ClientSettings;

@@ -22,9 +22,10 @@ use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, Error, Queue, Subscription};
 use futures::StreamExt as _;
 
+use super::log::together;
 use crate::links::groups::{Offsets, TopicQueue};
 use crate::links::pops::ledger::{Ledger, Popped};
-use crate::links::pops::log::{Log, Reading, Take};
+use crate::links::pops::log::Log;
 use crate::links::pops::{CONCURRENCY, Committed};
 
 /// Age of the oldest notes that the first check reads, in ms.
@@ -133,6 +134,15 @@ impl Notes {
     pub(super) fn gap(&self, group: &str) -> Option<&str> {
         let gap = self.gap.as_ref()?;
         gap.groups.as_ref().is_none_or(|groups| groups.contains(group)).then_some(&gap.why)
+    }
+
+    pub(super) fn has_gap(&self) -> bool {
+        self.gap.is_some()
+    }
+
+    /// Groups that pop.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+        self.ledger.groups().iter().chain(self.unknown.iter().map(|place| &place.group))
     }
 
     async fn read_on(&mut self, client: &Client, broker: &str, committed: &Committed) -> Result<(), RequestError> {
@@ -461,17 +471,6 @@ async fn popped_at(client: &Client, timer: &Queue, place: &GroupTopic, at: i64) 
             return Ok(found);
         }
     }
-}
-
-/// Reads the next part of several logs concurrently.
-async fn together<'a, K: Clone + 'a, T>(
-    client: &Client,
-    logs: impl Iterator<Item = (&'a K, &'a Log)>,
-    subscription: Option<&Subscription>,
-    take: Take<T>,
-) -> Vec<(K, Result<Reading<T>, RequestError>)> {
-    let readings = logs.map(|(key, log)| async move { (key.clone(), log.read(client, subscription, take).await) });
-    futures::stream::iter(readings).buffer_unordered(CONCURRENCY).collect().await
 }
 
 /// Advances a log after its records were processed. Returns true if there may be more.

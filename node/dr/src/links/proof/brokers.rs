@@ -24,6 +24,9 @@ use crate::text::named;
 const PERMISSION: &str = "brokerPermission";
 const CREATES_GROUPS: &str = "autoCreateSubscriptionGroup";
 
+/// A setting that only brokers with batches of topics have. Their version is costly to ask for.
+const NEWER_THAN_BATCHES: &str = "popConsumerKVServiceEnable";
+
 /// Used space in percent above which a broker of 5.x refuses messages. It takes 90 for any higher value. Brokers of 4.x
 /// do not show their limit.
 const DISK_LIMIT: &str = "diskSpaceWarningLevelRatio";
@@ -62,12 +65,16 @@ pub(super) struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// Examines the masters that have topics of the link. Returns the longest round trip.
-    pub(super) async fn examine(&self, tables: &Tables, proof: &mut Proof) -> Duration {
+    /// Examines the masters that have topics of the link. Returns the longest round trip, and whether all are
+    /// known to take batches of topics.
+    pub(super) async fn examine(&self, tables: &Tables, proof: &mut Proof) -> (Duration, bool) {
         let topic = &probe_topic(self.view, self.at);
         let asked = tables.iter().filter(|(_, table)| !table.is_empty()).map(|(broker, _)| async move {
             let began = Instant::now();
-            let settings = self.client.broker_settings(broker, &[PERMISSION, CREATES_GROUPS, DISK_LIMIT]).await;
+            let settings = self
+                .client
+                .broker_settings(broker, &[PERMISSION, CREATES_GROUPS, DISK_LIMIT, NEWER_THAN_BATCHES])
+                .await;
             let (round_trip, settings) = (began.elapsed(), settings.ok().flatten());
             let (probe, disk, groups) = tokio::join!(
                 self.client.probe(broker, topic),
@@ -77,8 +84,11 @@ impl Subject<'_> {
             (round_trip, Answers { broker, settings, probe, disk, groups })
         });
         let (round_trips, answers): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+        let takes_batches = answers
+            .iter()
+            .all(|answers| answers.settings.as_ref().is_some_and(|known| known.contains_key(NEWER_THAN_BATCHES)));
         answers.into_iter().for_each(|answers| answers.judge(proof));
-        round_trips.into_iter().max().unwrap_or_default()
+        (round_trips.into_iter().max().unwrap_or_default(), takes_batches)
     }
 
     /// Groups of the link that a broker refuses, unless the other instance is known to refuse them too.

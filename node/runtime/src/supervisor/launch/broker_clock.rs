@@ -45,7 +45,7 @@ pub(super) async fn follow(source: Client, broker: String, gauge: Arc<PartitionG
     loop {
         let path = gauge.figures().read_path;
         if path == Some(ReadPath::Direct) {
-            match source.clock_ahead(&broker).await {
+            match Box::pin(source.clock_ahead(&broker)).await {
                 Ok(ahead) => gauge.set_source_clock_ahead(ahead),
                 Err(error) => tracing::debug!(broker, %error, "failed to read the broker's clock"),
             }

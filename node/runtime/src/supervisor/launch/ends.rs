@@ -5,6 +5,7 @@ use causeway_replication::rocketmq::selection::Selection;
 use causeway_replication::rocketmq::{SourceQueue, TargetQueue, queue_of};
 use causeway_replication::{PartitionExit, PartitionJob, run_between};
 use causeway_rocketmq::{Client, Subscription};
+use futures::future::LocalBoxFuture;
 
 use crate::relay::RelayedSource;
 use crate::relay::source::RelaySource;
@@ -20,7 +21,7 @@ pub(super) struct Ends {
     pub target: Client,
 }
 
-pub(super) async fn run(job: PartitionJob, ends: Ends) -> PartitionExit {
+pub(super) fn run(job: PartitionJob, ends: Ends) -> LocalBoxFuture<'static, PartitionExit> {
     let from = queue_of(&job.spec.source.topic, &job.partition.source(&job.id).queue_id());
     let to = queue_of(&job.spec.target.topic, &job.partition.target);
     let selection = ends.subscription.map(Selection::new);
@@ -28,7 +29,7 @@ pub(super) async fn run(job: PartitionJob, ends: Ends) -> PartitionExit {
     let source = RecreationGuard::new(SourceQueue { client: ends.source, queue: from, selection, read_bytes });
     let target = TargetQueue { client: ends.target, queue: to };
     match ends.relayed {
-        None => run_between(job, source, target).await,
-        Some(relayed) => run_between(job, RelaySource::new(source, relayed), target).await,
+        None => Box::pin(run_between(job, source, target)),
+        Some(relayed) => Box::pin(run_between(job, RelaySource::new(source, relayed), target)),
     }
 }

@@ -106,6 +106,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         };
         let go_on = move |supervisor: &mut Self, context: &mut Context<Self>| {
             supervisor.running.releases.go_on(&partition, epoch);
+            supervisor.due.insert(partition);
             supervisor.reconcile(context);
         };
         match pause {

@@ -1,6 +1,6 @@
 //! Keeps reconciliations from taking the whole thread.
 //!
-//! Each one goes through all partitions, and each run that ends asks for one. When an instance with thousands of queues
+//! Each one goes through the partitions that are due, and each run that ends asks for one. When a large instance
 //! is lost, that would leave no time for its failover, which runs on the same thread. So a pause follows each
 //! reconciliation, and all events within it share the next one.
 
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::PartitionSupervisor;
 use crate::proposer::Proposer;
 
-/// Pause for each partition, about four times what its reconciliation takes.
+/// Pause for each such partition and for each stream, about four times what its reconciliation takes.
 const PAUSE_OF_PARTITION: Duration = Duration::from_micros(10);
 
 #[derive(Debug, Default)]
@@ -39,8 +39,8 @@ impl<P: Proposer> PartitionSupervisor<P> {
     }
 
     fn reconcile_and_pause(&mut self, context: &mut Context<Self>) {
-        self.reconcile_now(context);
-        let partitions = u32::try_from(self.deps.proposer.view().partitions.len()).unwrap_or(u32::MAX);
+        let partitions =
+            u32::try_from(self.reconcile_now(context).saturating_add(self.seen.streams.len())).unwrap_or(u32::MAX);
         let pause_ends = Instant::now().checked_add(PAUSE_OF_PARTITION.saturating_mul(partitions));
         self.pacing = Pacing { pause_ends, is_due: false };
     }

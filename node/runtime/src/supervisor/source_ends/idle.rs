@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use causeway_core::ids::StreamId;
 use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_replication::clock;
@@ -21,6 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use super::{Broker, TIMEOUT};
 use crate::connections::{ClientPool, Purpose};
 use crate::status::StatusBoard;
+use crate::status::changes::StreamChanges;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,6 +33,7 @@ const BACK_OFF: Duration = Duration::from_secs(10);
 const SAMPLES: usize = 2;
 
 /// A source queue with a pull waiting at its end.
+#[derive(Clone)]
 struct Idle {
     topic: Arc<str>,
     queue: u32,
@@ -43,17 +46,20 @@ pub(super) async fn keep(view: &watch::Receiver<Arc<State>>, instances: &Arc<Cli
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut rounds, mut busy, mut turn) = (FuturesUnordered::new(), BTreeSet::new(), 0_usize);
+    let (mut changes, mut sources) = (StreamChanges::default(), Sources::new());
     loop {
         tokio::select! {
             Some(broker) = rounds.next() => drop(busy.take(&broker)),
             _ = ticks.tick() => {
                 turn = turn.wrapping_add(SAMPLES);
                 let latest = Arc::clone(&view.borrow());
-                for (broker, mut queues) in idle(&latest, board) {
-                    if busy.insert(broker.clone()) {
+                follow(&mut sources, &changes.take(&latest, board).conditions, &latest, board);
+                for (broker, queues) in &sources {
+                    let mut queues = idle(queues);
+                    if !queues.is_empty() && busy.insert(broker.clone()) {
                         let first = turn.checked_rem(queues.len()).unwrap_or(0);
                         queues.rotate_left(first);
-                        rounds.push(ask(instances, broker, queues));
+                        rounds.push(ask(instances, broker.clone(), queues));
                     }
                 }
             }
@@ -61,23 +67,32 @@ pub(super) async fn keep(view: &watch::Receiver<Arc<State>>, instances: &Arc<Cli
     }
 }
 
-/// Idle source queues of this node's partitions. Those with a recent answer need no confirmation.
-fn idle(view: &State, board: &StatusBoard) -> Vec<(Broker, Vec<Idle>)> {
-    let recently = Instant::now().checked_sub(INTERVAL / 2).unwrap_or_else(Instant::now);
-    let mut idle: BTreeMap<_, Vec<Idle>> = BTreeMap::new();
-    for stream in view.streams.values().filter(|stream| !view.uses_grpc(&stream.spec.source.instance)) {
+/// Source queues of this node's partitions, without their ends.
+type Sources = BTreeMap<Broker, BTreeMap<StreamId, Vec<Idle>>>;
+
+fn follow(sources: &mut Sources, changed: &BTreeSet<StreamId>, view: &State, board: &StatusBoard) {
+    sources.retain(|_, streams| {
+        changed.iter().for_each(|stream| drop(streams.remove(stream)));
+        !streams.is_empty()
+    });
+    let streams = changed.iter().filter_map(|stream| view.stream_by_id(*stream));
+    for stream in streams.filter(|stream| !view.uses_grpc(&stream.spec.source.instance)) {
         let InstanceRoute { instance, network } = stream.spec.source_route();
         let topic: Arc<str> = stream.spec.source.topic.as_str().into();
         for (id, partition) in view.partitions_of(stream.id) {
-            let Some(gauge) = board.gauge(id).filter(|gauge| !gauge.answered_since(recently)) else { continue };
-            let Some(end) = gauge.waits_at() else { continue };
-            let queue = Idle { topic: Arc::clone(&topic), queue: id.source.queue, end, gauge };
-            idle.entry((instance, network, partition.source_broker(id))).or_default().push(queue);
+            let Some(gauge) = board.gauge(id) else { continue };
+            let broker = (instance.clone(), network.cloned(), partition.source_broker(id).to_owned());
+            let queue = Idle { topic: Arc::clone(&topic), queue: id.source.queue, end: 0, gauge };
+            sources.entry(broker).or_default().entry(stream.id).or_default().push(queue);
         }
     }
-    idle.into_iter()
-        .map(|((instance, network, name), queues)| ((instance.clone(), network.cloned(), name.to_owned()), queues))
-        .collect()
+}
+
+/// The idle ones among them. Those with a recent answer need no confirmation.
+fn idle(sources: &BTreeMap<StreamId, Vec<Idle>>) -> Vec<Idle> {
+    let recently = Instant::now().checked_sub(INTERVAL / 2).unwrap_or_else(Instant::now);
+    let silent = sources.values().flatten().filter(|source| !source.gauge.answered_since(recently));
+    silent.filter_map(|source| Some(Idle { end: source.gauge.waits_at()?, ..source.clone() })).collect()
 }
 
 async fn ask(instances: &Arc<ClientPool>, broker: Broker, queues: Vec<Idle>) -> Broker {

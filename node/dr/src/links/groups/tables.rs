@@ -1,0 +1,118 @@
+//! The offsets of all groups of an instance, kept up to date by differences.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use causeway_core::name::Name;
+use causeway_core::topic::QueueId;
+use causeway_replication::request_error::{RequestError, code_of};
+use causeway_rocketmq::{Client, CommittedOffset, OffsetChanges, OffsetTable};
+use futures::StreamExt as _;
+
+use super::{Offsets, TopicQueue};
+
+/// Number of brokers asked concurrently.
+const CONCURRENCY: usize = 8;
+
+/// Errors of brokers that did not return their offsets.
+pub(super) type Missing = BTreeMap<String, RequestError>;
+
+/// All names are full ones.
+#[derive(Debug, Default)]
+pub(super) struct OffsetTables {
+    pub(super) groups: BTreeMap<String, Offsets>,
+    /// Groups by topic.
+    readers: BTreeMap<String, BTreeSet<String>>,
+    changed: BTreeSet<String>,
+    /// Set when an offset is gone.
+    pub(super) has_removed: bool,
+    tables: BTreeMap<String, OffsetTable>,
+}
+
+impl OffsetTables {
+    /// Reads these brokers, and drops the offsets of all that do not answer. Fails if none does.
+    pub(super) async fn refresh(
+        &mut self,
+        client: &Client,
+        instance: &Name,
+        brokers: &BTreeSet<String>,
+    ) -> Result<Missing, RequestError> {
+        let (mut tables, mut missing) = (std::mem::take(&mut self.tables), Missing::new());
+        let known = Vec::from_iter(tables.keys().cloned());
+        let asked = brokers.iter().map(|broker| {
+            let mut table = tables.remove(broker).unwrap_or_default();
+            async move { (broker.clone(), client.refresh_offsets(broker, &mut table).await, table) }
+        });
+        let mut asked = futures::stream::iter(asked).buffer_unordered(CONCURRENCY);
+        while let Some((broker, changes, table)) = asked.next().await {
+            match changes {
+                Ok(changes) => {
+                    self.apply(&broker, changes);
+                    self.tables.insert(broker, table);
+                }
+                Err(error) => {
+                    let why =
+                        format!("broker {broker} of {instance} does not tell the offsets of consumer groups: {error}");
+                    missing.insert(broker, RequestError { code: code_of(&error), why });
+                }
+            }
+        }
+        if known.iter().any(|broker| !self.tables.contains_key(broker)) {
+            let all = self.groups.iter().flat_map(|(group, offsets)| offsets.keys().map(move |place| (group, place)));
+            let gone = all.filter(|(_, place)| !self.tables.contains_key(&place.queue.broker));
+            for (group, place) in Vec::from_iter(gone.map(|(group, place)| (group.clone(), place.clone()))) {
+                self.remove(group, place);
+            }
+        }
+        match missing.values().next() {
+            Some(failure) if self.tables.is_empty() => Err(failure.clone()),
+            _ => Ok(missing),
+        }
+    }
+
+    fn apply(&mut self, broker: &str, OffsetChanges { written, removed }: OffsetChanges) {
+        let place = |topic, queue| TopicQueue { topic, queue: QueueId { broker: broker.to_owned(), queue } };
+        for CommittedOffset { group, topic, queue, .. } in removed {
+            self.remove(group, place(topic, queue));
+        }
+        for CommittedOffset { group, topic, queue, offset } in written {
+            if self.groups.entry(group.clone()).or_default().insert(place(topic.clone(), queue), offset).is_none() {
+                self.readers.entry(topic).or_default().insert(group.clone());
+            }
+            self.changed.insert(group);
+        }
+    }
+
+    fn remove(&mut self, group: String, place: TopicQueue) {
+        let Some(offsets) = self.groups.get_mut(&group) else { return };
+        offsets.remove(&place);
+        self.has_removed = true;
+        if !has_topic(offsets, &place.topic)
+            && let Entry::Occupied(mut readers) = self.readers.entry(place.topic)
+        {
+            readers.get_mut().remove(&group);
+            if readers.get().is_empty() {
+                readers.remove();
+            }
+        }
+        if offsets.is_empty() {
+            self.groups.remove(&group);
+        }
+        self.changed.insert(group);
+    }
+
+    /// Groups with an offset in a topic.
+    pub(super) fn readers(&self, topic: &str) -> impl Iterator<Item = &String> {
+        self.readers.get(topic).into_iter().flatten()
+    }
+
+    /// Groups whose offsets have changed since the last call.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<String> {
+        std::mem::take(&mut self.changed)
+    }
+}
+
+pub(super) fn has_topic(offsets: &Offsets, topic: &str) -> bool {
+    let first = TopicQueue { topic: topic.to_owned(), queue: QueueId { broker: String::new(), queue: 0 } };
+    offsets.range(first..).next().is_some_and(|(known, _)| known.topic == topic)
+}
