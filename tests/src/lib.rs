@@ -16,6 +16,7 @@ pub mod browser;
 pub mod certificates;
 pub mod checker;
 pub mod collector;
+pub mod estate;
 pub mod events;
 pub mod fixture;
 pub mod grpc_clients;

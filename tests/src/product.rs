@@ -160,7 +160,7 @@ impl Product {
 
     fn read(&self, answer: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> Option<Answer> {
         let mut answer = answer.ok()?;
-        let text = answer.body_mut().read_to_string().ok()?;
+        let text = answer.body_mut().with_config().limit(u64::MAX).read_to_string().ok()?;
         let body = match text.as_str() {
             "" => Value::Null,
             text => serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned())),

@@ -3,19 +3,21 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use causeway_tests::measure::page::put;
+use causeway_tests::scenario::build;
 use clap::{Args, Parser, Subcommand};
 
 use super::{api, buses, connections, console, node, partitions, regions, rules, takeover, traces, versions};
-use causeway_tests::measure::page::put;
-use causeway_tests::scenario::build;
+use crate::estate;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks.md");
 
 /// Arguments of the benchmarks that `all` runs.
-const ALL: [&str; 10] = [
+const ALL: [&str; 11] = [
     "node --messages 500000 --rounds 5",
     "regions",
     "partitions",
+    "estate --seconds 15",
     "takeover",
     "rules --messages 250000 --rounds 5",
     "connections --rounds 2",
@@ -44,6 +46,8 @@ enum Benchmark {
     Regions(regions::Options),
     /// Nodes with many partitions: memory and disk syncs
     Partitions(partitions::Options),
+    /// A link with thousands of quiet topics: CPU, memory, load on brokers, time of each operation
+    Estate(estate::Options),
     /// A node of three dies: time without copies
     Takeover(takeover::Options),
     /// Filters and transforms: CPU
@@ -82,6 +86,7 @@ impl Benchmark {
             Self::Node(options) => ("node", node::run(options)),
             Self::Regions(options) => ("regions", regions::run(options)),
             Self::Partitions(options) => ("partitions", Some(partitions::run(options))),
+            Self::Estate(options) => ("estate", Some(estate::run(options))),
             Self::Takeover(options) => ("takeover", Some(takeover::run(options))),
             Self::Rules(options) => ("rules", rules::run(options)),
             Self::Connections(options) => ("connections", Some(connections::run(options))),

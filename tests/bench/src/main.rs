@@ -1,7 +1,7 @@
 //! Benchmarks. `causeway-bench NAME` measures one thing and writes its part of `docs/benchmarks.md`.
 //!
 //! One module for each name: [`node`], [`regions`], [`partitions`], [`takeover`], [`rules`], [`connections`],
-//! [`traces`], [`api`], [`console`], [`buses`], [`versions`].
+//! [`estate`], [`traces`], [`api`], [`console`], [`buses`], [`versions`].
 //!
 //! They share [`command`] (arguments), [`arena`] (copies a topic and measures the cost), [`floor`] (the least work that
 //! copies a topic), [`latency`], and [`causeway_tests::measure`].
@@ -12,6 +12,7 @@ mod buses;
 mod command;
 mod connections;
 mod console;
+mod estate;
 mod floor;
 mod latency;
 mod node;

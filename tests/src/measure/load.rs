@@ -73,7 +73,7 @@ fn fill(broker: &str, topic: &str, queue: u64, messages: u64, mut bodies: Bodies
     let mut stream = connect(broker);
     let first = now() - messages;
     for number in 0..messages {
-        let properties = format!("KEYS\\u0001{queue}-{number}\\u0002TAGS\\u0001load\\u0002");
+        let properties = properties(queue, number);
         send(&mut stream, &header(310, topic, queue, first + number, &properties, false), bodies.next());
     }
 }
@@ -106,4 +106,11 @@ pub fn pace(broker: &str, topic: &str, queue: u64, messages: u64, mut bodies: Bo
         let next = started + Duration::from_micros(1_000_000 * round / ROUNDS_PER_SECOND);
         std::thread::sleep(next.saturating_duration_since(Instant::now()));
     }
+}
+
+/// A key, a tag and two properties of an application, escaped for a JSON header.
+pub fn properties(queue: u64, number: u64) -> String {
+    format!(
+        "KEYS\\u0001{queue}-{number}\\u0002TAGS\\u0001load\\u0002region\\u0001east\\u0002tenant\\u0001{number}\\u0002"
+    )
 }

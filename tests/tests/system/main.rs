@@ -3,6 +3,7 @@
 mod buses;
 mod chart;
 mod console;
+mod estate;
 mod eventbridge;
 mod grpc_streams;
 mod hosts;

@@ -30,7 +30,7 @@ impl Contender {
     /// Name on the page.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::Floor => "minimum: pull and send batches, nothing else",
+            Self::Floor => "minimum: pull, verify checksums, send batches",
             Self::Carried => "Causeway, `born_timestamp = carried`",
             Self::FloorSingles => "minimum that keeps born timestamps: single sends",
             Self::Exact => "Causeway, `born_timestamp = exact`",

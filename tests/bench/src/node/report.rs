@@ -37,7 +37,7 @@ pub(super) fn page(findings: &Findings) -> String {
         "One node",
         &format!(
             "One RocketMQ 5.5.0 broker with default settings is source and target ({}). {} messages of {BODY} bytes in {QUEUES} \
-             queues, born timestamps one millisecond apart; single sends of the minimum copy half of them, the replicator a fifth, the bridges a tenth or less.",
+             queues, each with a key, a tag and two properties, born timestamps one millisecond apart; single sends of the minimum copy half of them, the replicator a fifth, the bridges a tenth or less.",
             processor(),
             grouped(*messages)
         ),
@@ -66,7 +66,8 @@ pub(super) fn page(findings: &Findings) -> String {
     }
     out += table.text();
     out += &format!(
-        "\nThe minimum has no checkpoint, checksum, provenance, recovery or metrics. As the median of paired rounds, \
+        "\nThe minimum has binary headers, four pulls in flight for each queue and batches of 1 MiB. It has no \
+         checkpoint, provenance, recovery or metrics. As the median of paired rounds, \
          Causeway takes {:.1} times its CPU. `exact` is slow here because every born \
          timestamp differs, so each message is sent alone. The replicator and MirrorMaker 2 have four tasks and a heap of 1 GiB, \
          and count from their first copy, with the warm-up of their JVM. MirrorMaker 2 has another broker, and is here \

@@ -1,0 +1,112 @@
+//! Thousands of queues on one node, between two stub brokers. Requests are counted, and nothing is timed.
+
+use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::Duration;
+
+use causeway_rocketmq::wire::code::request;
+use causeway_tests::estate::{Estate, StubBroker, topic};
+use causeway_tests::link::{LINK, wait};
+use causeway_tests::members::succeeded;
+use causeway_tests::scenario::node::{Node, NodeSettings};
+use tempfile::TempDir;
+
+const CREATE: &str = "link create dr --from source --to target";
+
+struct Pair {
+    node: Node,
+    source: StubBroker,
+    target: StubBroker,
+    _folder: TempDir,
+}
+
+impl Pair {
+    fn start() -> Self {
+        let (source, target, folder) = (StubBroker::start(), StubBroker::start(), tempfile::tempdir().unwrap());
+        // Verification has a budget of its own, which a small link does not use up.
+        let node = Node::start(folder.path(), &NodeSettings::default().key("verification.messages_per_second", 0));
+        node.register("source", &source.access());
+        node.register("target", &target.access());
+        Self { node, source, target, _folder: folder }
+    }
+
+    /// Links topics with so many queues each, and waits for their messages and the offsets of their groups.
+    fn linked(size: (u64, u64)) -> (Self, Estate) {
+        let pair = Self::start();
+        let estate = Estate::create(&pair.source.stub.address(), size, 16);
+        pair.run(CREATE);
+        estate.wait_copied(&pair.target.stub.address(), 0);
+        estate.wait_consumed(&pair.target.stub.address(), 0);
+        (pair, estate)
+    }
+
+    fn run(&self, line: &str) -> String {
+        succeeded(&self.node.command(&Vec::from_iter(line.split(' '))))
+    }
+
+    /// Requests to both brokers by code, after those that `before` has.
+    fn requests_since(&self, before: &BTreeMap<i32, u64>) -> BTreeMap<i32, u64> {
+        let mut all = BTreeMap::new();
+        for (code, count) in self.source.stub.all_requests().into_iter().chain(self.target.stub.all_requests()) {
+            *all.entry(code).or_default() += count;
+        }
+        before.iter().for_each(|(code, count)| *all.entry(*code).or_default() -= count);
+        all
+    }
+}
+
+#[test]
+fn ten_thousand_queues_of_one_broker_are_copied_by_one_node() {
+    let mut pair = Pair::start();
+    let mut estate = Estate::create(&pair.source.stub.address(), (100, 100), 16);
+    pair.run(&format!("{CREATE} --no-groups"));
+    estate.wait_copied(&pair.target.stub.address(), 0);
+    // These meet the pulls that the broker holds by now.
+    estate.send(1_000, None);
+    estate.wait_copied(&pair.target.stub.address(), estate.queues());
+    wait(&pair.node, LINK, "all queues to run", |link| link["state"] == "running");
+    assert!(pair.node.metric("causeway_broker_requests_total", &["\"target\"", "\"send\""]) >= Some(11_000.0));
+    // It starts from a snapshot that was encoded beside the work.
+    pair.node.kill9();
+    pair.node.start_again();
+    assert_eq!(pair.node.get(LINK)["figures"]["partitions"], 10_000);
+}
+
+#[test]
+fn ten_times_the_topics_take_only_more_pulls_and_changes_are_still_found() {
+    let sizes = [70, 700].map(|topics| Pair::linked((topics, 2)));
+    let before = sizes.each_ref().map(|(pair, _)| pair.requests_since(&BTreeMap::new()));
+    assert!(before[1][&request::UPDATE_AND_CREATE_TOPIC] < 350, "of 1,400 topics: {:?}", before[1]);
+    sleep(Duration::from_secs(60));
+    let [small, large] = [0, 1].map(|size| {
+        let (pair, estate) = &sizes[size];
+        let mut requests = pair.requests_since(&before[size]);
+        // Four held pulls and one look at the target, and those that begin as the minute ends.
+        let pulls = requests.remove(&request::PULL_MESSAGE).unwrap();
+        assert!(pulls <= estate.queues() * 7, "{pulls} pulls for {} queues", estate.queues());
+        requests
+    });
+    // Less than one more for each further topic.
+    assert!(large.values().sum::<u64>() < small.values().sum::<u64>() + 630, "{small:?}\n{large:?}");
+    println!("requests by code, without pulls:\n{small:?}\n{large:?}");
+
+    let [_, (pair, estate)] = sizes;
+    causeway_tests::estate::create_topics(&pair.source.stub.address(), [topic(7)], 3);
+    wait(&pair.node, LINK, "a new queue", |link| {
+        link["figures"]["partitions"] == estate.queues() + 1 && link["figures"]["lag_messages"] == 0
+    });
+    pair.run("stream pause dr.estate-9 --wait");
+    let shown = pair.run("link show dr");
+    assert!(shown.contains("1 paused") && shown.contains("dr.estate-9") && shown.lines().count() < 20, "{shown}");
+    assert!(pair.run("link show dr --all").lines().count() > 700);
+}
+
+#[test]
+fn a_link_above_the_limit_is_refused() {
+    let pair = Pair::start();
+    (0..201).for_each(|number| pair.source.stub.store().create_topic(&topic(number), 1_000));
+    let refused = pair.node.command(&Vec::from_iter(CREATE.split(' ')));
+    let text = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && text.contains("201 topics with 201000 queues"), "{text}");
+    pair.run(&format!("{CREATE} --exclude estate-0 --dry-run"));
+}
