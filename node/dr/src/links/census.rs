@@ -110,10 +110,12 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
         census.add(&group, ClientKind::Producer, clients, BTreeSet::new());
     }
     let groups = groups.keys().filter(|group| is_of_application(group) || *group == GROUP_OF_PROXIES);
-    let asked = futures::stream::iter(groups)
-        .map(|group| async move { (group, ask_group(client, broker, group, pops_by_default).await) });
+    // The loop below must not wait: the requests that it does not poll meanwhile would block their connection.
+    let asked = futures::stream::iter(groups).map(|group| async move {
+        (group, ask_group(client, broker, group, pops_by_default).await, client.proxied_consumers(group).await)
+    });
     let mut asked = asked.buffer_unordered(CONCURRENCY);
-    while let Some((group, connected)) = asked.next().await {
+    while let Some((group, connected, proxied)) = asked.next().await {
         match connected {
             Ok(connected) if group == GROUP_OF_PROXIES => {
                 let has_proxies = !connected.consumers.is_empty();
@@ -123,12 +125,8 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
             }
             Ok(connected) => {
                 census.add(group, kind(&connected, popping.contains(group)), connected.consumers, connected.topics);
-                let proxied = client.proxied_consumers(group).await?.into_iter().map(|id| Connected {
-                    id,
-                    ip: None,
-                    language: String::new(),
-                    version: None,
-                });
+                let proxied =
+                    proxied?.into_iter().map(|id| Connected { id, ip: None, language: String::new(), version: None });
                 census.add(group, ClientKind::Proxied, proxied.collect(), BTreeSet::new());
             }
             Err(error) if error.is_connection() => return Err(error),
