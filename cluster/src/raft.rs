@@ -16,6 +16,7 @@ pub(crate) mod reads;
 mod ready;
 pub(crate) mod replica;
 mod request_id;
+mod routes;
 pub(crate) mod settings;
 pub(crate) mod snapshot;
 pub(crate) mod transfer;

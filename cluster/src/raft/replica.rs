@@ -9,11 +9,8 @@ use std::thread::JoinHandle;
 use ::raft::eraftpb::{Message, MessageType};
 use ::raft::{RawNode, SnapshotStatus, StateRole};
 use causeway_core::ids::NodeId;
-use causeway_core::partition::{Partition, PartitionId};
-use causeway_core::shared_map::SharedMap;
 use causeway_core::state::State;
 use causeway_storage::raft_log::Position;
-use causeway_storage::routing::Route;
 use causeway_storage::snapshot_file::{Membership, Snapshot};
 use causeway_storage::{Db, db};
 
@@ -27,13 +24,11 @@ use super::settings::Settings;
 use super::transfer::Transfer;
 use super::{logger, snapshot};
 use crate::error::{Error, Fatal};
+use crate::raft::routes::StoredRoutes;
 use crate::status::{BarrierStats, RaftStatus, Role};
 
 /// Interval for saving routes and commit index after a change, in ticks.
 const SAVE_EVERY_TICKS: u64 = 10;
-
-/// Number of changed routes that are stored at a time, so that no heartbeat is late.
-const ROUTES_AT_ONCE: usize = 2_000;
 
 /// Number of election timeouts after which a silent leader is considered unknown. Only relevant for learners, because
 /// voters start an election within two.
@@ -73,8 +68,9 @@ pub(crate) struct Replica<D: Disk = Db> {
     pub(super) snapshot_every_bytes: u64,
     /// True if something other than progress was applied since routes and commit index were saved.
     pub(super) has_unsaved_changes: bool,
-    /// Partitions as the stored routes have them; none before this process has stored any.
-    routed: Option<SharedMap<PartitionId, Partition>>,
+    routes: StoredRoutes,
+    /// Index up to which the log is being compacted.
+    pub(super) compact_to: u64,
     /// A large snapshot that another thread encodes.
     pub(super) encoding: Option<JoinHandle<Result<Snapshot, Fatal>>>,
     /// Number of ticks since the start.
@@ -123,7 +119,8 @@ impl<D: Disk> Replica<D> {
             snapshot_every_entries: settings.snapshot_every_entries,
             snapshot_every_bytes: settings.snapshot_every_bytes,
             has_unsaved_changes: true,
-            routed: None,
+            routes: StoredRoutes::default(),
+            compact_to: 0,
             encoding: None,
             ticks: 0,
             election_ticks: settings.election_ticks.into(),
@@ -281,14 +278,14 @@ impl<D: Disk> Replica<D> {
         }
         self.turn()?;
         if self.has_unsaved_changes && self.ticks.is_multiple_of(SAVE_EVERY_TICKS) {
-            let is_stored = self.store_routes()?;
+            self.routes.follow(self.node.mut_store().disk_mut(), &self.state.partitions)?;
             // The only voter commits its whole log again when it starts.
             if !self.is_only_voter() {
                 self.keep_commit()?;
             }
-            self.has_unsaved_changes = !is_stored;
+            self.has_unsaved_changes = false;
         }
-        Ok(())
+        Ok(self.routes.store_some(self.node.mut_store().disk_mut())?)
     }
 
     /// The state, if it changed since the last call.
@@ -362,42 +359,6 @@ impl<D: Disk> Replica<D> {
             proposals: self.accepted,
             barriers: self.barriers.clone(),
         }
-    }
-
-    /// Updates the stored copy of partition owners, and returns false if more is left. It is only for inspection, so it
-    /// needs no barrier.
-    fn store_routes(&mut self) -> Result<bool, Fatal> {
-        let route = |(id, is): (&PartitionId, &Partition)| Route {
-            partition: id.clone(),
-            target: is.target.clone(),
-            owner: is.owner,
-            epoch: is.epoch,
-        };
-        let (disk, now) = (self.node.mut_store().disk_mut(), &self.state.partitions);
-        let Some(mut routed) = self.routed.replace(now.clone()) else {
-            disk.replace_routes(&Vec::from_iter(now.iter().map(route)))?;
-            return Ok(true);
-        };
-        let (before, mut routes, mut gone) = (routed.clone(), Vec::new(), Vec::new());
-        let moved = now.changes_since(&before).filter(|change| {
-            change.now.zip(change.before).is_none_or(|(now, before)| !now.has_only_progressed(before))
-        });
-        let mut moved = moved.map(|change| (change.key, change.now));
-        for (id, partition) in moved.by_ref().take(ROUTES_AT_ONCE) {
-            if let Some(partition) = partition {
-                routes.push(route((id, partition)));
-                routed.insert(id.clone(), partition.clone());
-            } else {
-                gone.push(id.clone());
-                routed.remove(id);
-            }
-        }
-        disk.update_routes(&routes, &gone)?;
-        let is_stored = moved.next().is_none();
-        if !is_stored {
-            self.routed = Some(routed);
-        }
-        Ok(is_stored)
     }
 }
 

@@ -128,15 +128,24 @@ pub(crate) fn stored(
 /// A state with more partitions is encoded on another thread, because heartbeats would be late.
 const MANY_PARTITIONS: usize = 5_000;
 
+/// A state of several times that size gets its snapshots as many times less often, up to this factor.
+const RAREST: u64 = 8;
+
+/// Number of entries that one turn removes from the log. More would delay heartbeats, and can cost a leader its office.
+const COMPACTED_AT_ONCE: u64 = 1_000;
+
 impl<D: Disk> Replica<D> {
     /// Creates a snapshot if enough entries were applied since the last one, or if a follower needs it. Then compacts
     /// the log up to the previous snapshot.
     pub(super) fn snapshot_if_due(&mut self) -> Result<(), Fatal> {
+        self.compact_some()?;
         if let Some(encoding) = self.encoding.take_if(|encoding| encoding.is_finished()) {
             self.keep_snapshot(&encoding.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)?;
         }
         let entries = self.applied.index.saturating_sub(self.snapshot.index);
-        let full = entries >= self.snapshot_every_entries || self.applied_bytes >= self.snapshot_every_bytes;
+        let rarer = u64::try_from(self.state.partitions.len() / MANY_PARTITIONS).unwrap_or(RAREST).clamp(1, RAREST);
+        let full = entries >= self.snapshot_every_entries.saturating_mul(rarer)
+            || self.applied_bytes >= self.snapshot_every_bytes.saturating_mul(rarer);
         if self.encoding.is_some() || (!self.node.mut_store().take_snapshot_wanted() && !full) {
             return Ok(());
         }
@@ -157,10 +166,20 @@ impl<D: Disk> Replica<D> {
         let disk = self.node.mut_store().disk_mut();
         disk.write_snapshot(snapshot)?;
         if previous < position.index {
-            disk.compact(previous)?;
+            // What the turns have not removed since the last snapshot, so that the log stays bounded.
+            disk.compact(std::mem::replace(&mut self.compact_to, previous))?;
         }
         self.snapshot = position;
         tracing::debug!(index = self.snapshot.index, bytes = snapshot.state.len(), "snapshot created");
+        self.compact_some()
+    }
+
+    fn compact_some(&mut self) -> Result<(), Fatal> {
+        let disk = self.node.mut_store().disk_mut();
+        let compacted = disk.compacted().index;
+        if compacted < self.compact_to {
+            disk.compact(self.compact_to.min(compacted.saturating_add(COMPACTED_AT_ONCE)))?;
+        }
         Ok(())
     }
 

@@ -153,6 +153,20 @@ fn the_log_stays_short_and_one_damaged_snapshot_loses_nothing() {
 }
 
 #[test]
+fn a_long_log_is_compacted_over_several_ticks() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut replica = open(&Settings { snapshot_every_entries: 2_500, ..settings(directory.path()) }).unwrap();
+    for requests in [0..2_500, 2_500..5_000] {
+        requests.for_each(|request| replica.propose(proposal(request, token(1)).0));
+        replica.turn().unwrap();
+        replica.answer();
+    }
+    assert!(replica.status().log_entries >= 4_000, "{:?}", replica.status());
+    (0..3).for_each(|_| replica.tick().unwrap());
+    assert_eq!(replica.status().log_entries, 2_500);
+}
+
+#[test]
 fn a_log_that_lost_its_end_is_quarantined() {
     let directory = tempfile::tempdir().unwrap();
     let settings = Settings { snapshot_every_entries: 10, ..settings(directory.path()) };
