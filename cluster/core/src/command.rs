@@ -34,6 +34,7 @@
 //! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
 //! | 6 | failover to topics that were opened by hand: `CopyBack` |
 //! | 6 | sites: `Site` |
+//! | 7 | progress of a long step: `ReportProgress` |
 //! | 7 | specs and records end in tagged extensions |
 
 mod build;
@@ -459,4 +460,11 @@ pub enum Command {
     },
     /// Sites and their operations.
     Site(SiteCommand),
+    /// Shows how far a long step of a switchover or failover is. Decides nothing.
+    ReportProgress {
+        link: LinkId,
+        /// Start of the step. A report of another step is ignored.
+        since: Timestamp,
+        progress: String,
+    },
 }

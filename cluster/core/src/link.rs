@@ -333,6 +333,8 @@ extensions! {
     LinkExtensions {
         /// Time at which the primary last changed.
         701 => moved_at: Option<Timestamp>,
+        /// How far the current step of the operation is.
+        702 => progress: Option<String>,
     }
 }
 

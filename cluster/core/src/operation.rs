@@ -84,15 +84,9 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// A text for [`Self::waits_for`] while a step is under way.
-    #[must_use]
-    pub fn progress(instance: &Name, left: usize) -> String {
-        format!("topics left to change at {instance}: {left}")
-    }
-
     /// True if the last attempt at the step has failed.
     #[must_use]
     pub fn is_held_up(&self) -> bool {
-        self.waits_for.as_ref().is_some_and(|why| !why.starts_with("topics left"))
+        self.waits_for.is_some()
     }
 }

@@ -129,9 +129,35 @@ impl Partition {
     /// True if at most the checkpoint and the offsets of groups have moved.
     #[must_use]
     pub fn has_only_progressed(&self, before: &Self) -> bool {
-        let (checkpoint, group_offsets) = (self.checkpoint.clone(), Arc::clone(&self.group_offsets));
+        let Self {
+            checkpoint,
+            group_offsets: _,
+            furthest_next: _,
+            generation,
+            target,
+            start,
+            source_incarnation,
+            target_incarnation,
+            epoch,
+            owner,
+            moving_to,
+            predecessor,
+            fault,
+            resolved,
+            rewinds,
+            activations,
+            parked,
+            queue,
+            extensions,
+        } = self;
         checkpoint.is_some() == before.checkpoint.is_some()
-            && *self == Self { checkpoint, group_offsets, furthest_next: self.furthest_next, ..before.clone() }
+            && (generation, target, start) == (&before.generation, &before.target, &before.start)
+            && (source_incarnation, target_incarnation, epoch)
+                == (&before.source_incarnation, &before.target_incarnation, &before.epoch)
+            && (owner, moving_to, predecessor) == (&before.owner, &before.moving_to, &before.predecessor)
+            && (fault, resolved, rewinds) == (&before.fault, &before.resolved, &before.rewinds)
+            && (activations, parked, queue) == (&before.activations, &before.parked, &before.queue)
+            && *extensions == before.extensions
     }
 
     /// The current owner and epoch, if there is an owner.

@@ -18,7 +18,7 @@ const CHUNK: usize = if cfg!(test) { 4 } else { 128 };
 /// Sorted, and never empty.
 type Chunk<K, V> = Arc<Vec<Arc<(K, V)>>>;
 
-/// Methods are those of `BTreeMap`. Mutable access to an entry copies it, and counts as a change.
+/// Methods are those of `BTreeMap`. Mutable access to an entry copies it.
 #[derive(Clone)]
 pub struct SharedMap<K, V> {
     chunks: Arc<Vec<Chunk<K, V>>>,

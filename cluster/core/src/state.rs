@@ -178,6 +178,7 @@ impl State {
                 self.skip_uncopied((link, of), stretches, *is_decided, entry)
             }
             Command::AbortOperation { link } => self.abort_operation(link, entry),
+            Command::ReportProgress { link, since, progress } => Ok(self.report_progress(*link, *since, progress)),
             Command::CopyBack { link } => self.copy_back(link),
             Command::PutNetwork { spec, expected } => self.put_network(spec, *expected, entry),
             Command::DeleteNetwork { name } => self.delete_network(name),

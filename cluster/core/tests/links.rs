@@ -282,7 +282,14 @@ fn a_switchover_runs_its_steps_and_then_copies_in_both_directions() {
         (version, Some("hohhot is away"))
     );
     let late = link.operation.clone().unwrap();
+    let progress = Command::ReportProgress { link: replica.link, since: late.since, progress: "half".to_owned() };
+    assert_eq!(progress.since(), 7);
+    replica.apply(progress.clone());
+    assert_eq!(replica.link().extensions.progress.as_deref(), Some("half"));
+    assert_eq!(replica.link().operation.as_ref(), Some(&late), "progress hides no obstacle");
     replica.report(None);
+    replica.apply(progress);
+    assert_eq!(replica.link().extensions.progress, None);
     assert_eq!(replica.stands(), ("qingdao", Some(Draining)));
     replica.apply(Command::ReportStep { link: replica.link, step: late.step, since: late.since, waits_for: None });
     assert_eq!(replica.stands(), ("qingdao", Some(Draining)), "a report of an earlier step changes nothing");

@@ -277,6 +277,7 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         | Command::FollowTopic { .. }
         | Command::SetGroupHomes { .. }
         | Command::ReportStep { .. }
+        | Command::ReportProgress { .. }
         | Command::NoteQueues { .. }
         | Command::NoteGroupOffsets { .. }
         | Command::Note

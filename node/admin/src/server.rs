@@ -26,6 +26,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_replication::clock;
 use causeway_runtime::status::survey::survey;
+use causeway_runtime::tasks::sharing::repeat_gently;
 use causeway_runtime::tasks::{Tasks, table};
 use rustix::net::sockopt::set_tcp_user_timeout;
 
@@ -258,14 +259,9 @@ async fn no_such_path(request: HttpRequest) -> Answer {
     Err(Refused::NoSuchPath(request.path().to_owned()))
 }
 
-/// Records the state of all streams once per second.
+/// Records the state of all streams about once per second.
 async fn keep_looking(site: Data<AppState>) {
-    let mut interval = tokio::time::interval(POLL_INTERVAL);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        interval.tick().await;
-        look(&site, clock::now());
-    }
+    repeat_gently(POLL_INTERVAL, || look(&site, clock::now())).await;
 }
 
 /// Records the state of all streams, for events, catch-ups and clients of `/v1/watch`.

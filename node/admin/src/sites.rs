@@ -13,6 +13,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
+use causeway_api::operation::OperationView;
 use causeway_api::site::{LinkResult, PutSite, SiteLink, SiteOperationView, SiteView};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
@@ -223,7 +224,7 @@ fn shown(view: &State, site: &Site) -> SiteView {
         away: site.spec.instance(link, Side::Away).clone(),
         primary: link.primary.clone(),
         undecided: link.undecided,
-        operation: link.operation.as_ref().map(Into::into),
+        operation: OperationView::of(link),
     });
     let SiteSpec { name, stages, homes, .. } = site.spec.clone();
     let operation = site.operation.as_ref().map(|operation| shown_operation(view, operation));
@@ -241,8 +242,8 @@ fn shown(view: &State, site: &Site) -> SiteView {
 fn shown_operation(view: &State, operation: &SiteOperation) -> SiteOperationView {
     let result = |one: &LinkMove| {
         let LinkMove { link, stage, to, kind, state, obstacle, began, opened, lost_seconds, measured: _ } = one.clone();
-        let own = view.links.get(&link).and_then(|link| link.operation.as_ref()).filter(|_| state == MoveState::Moving);
-        let why = obstacle.map(|obstacle| obstacle.to_string()).or_else(|| own?.waits_for.clone());
+        let own = view.links.get(&link).and_then(OperationView::of).filter(|_| state == MoveState::Moving);
+        let why = obstacle.map(|obstacle| obstacle.to_string()).or_else(|| own?.waits_for);
         // Before the start, the bound is only a measurement.
         LinkResult { link, stage, to, kind, state, why, began, opened, lost_seconds: began.and(lost_seconds) }
     };

@@ -435,7 +435,7 @@ impl LinkView {
             primary: link.primary.clone(),
             both_ways_since: link.both_ways_since,
             undecided: link.undecided,
-            operation: link.operation.as_ref().map(OperationView::from),
+            operation: OperationView::of(link),
             fences: link.fences.clone(),
             figures,
             left_out: BTreeMap::new(),

@@ -1,6 +1,7 @@
 //! Switchovers and failovers of links: how they are asked for, and how far one is.
 
 use causeway_core::ids::Timestamp;
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::{Operation, OperationKind, OperationStep};
 use serde::{Deserialize, Serialize};
@@ -25,11 +26,14 @@ pub struct OperationView {
     pub lost_seconds: Option<u64>,
 }
 
-impl From<&Operation> for OperationView {
-    fn from(operation: &Operation) -> Self {
+impl OperationView {
+    /// The operation of a link; none if it has none.
+    #[must_use]
+    pub fn of(link: &Link) -> Option<Self> {
         let Operation { kind, to, step, since, waits_for, lost_seconds, route_seconds: _, began: _ } =
-            operation.clone();
-        Self { kind, to, step, since, waits_for, lost_seconds }
+            link.operation.clone()?;
+        let waits_for = waits_for.or_else(|| link.extensions.progress.clone());
+        Some(Self { kind, to, step, since, waits_for, lost_seconds })
     }
 }
 

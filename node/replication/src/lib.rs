@@ -76,7 +76,7 @@ use tokio::sync::Mutex;
 pub use crate::exit::PartitionExit;
 pub use crate::grpc::CopiedMessages;
 pub use crate::in_flight::{InFlight, OnItsWay};
-pub use crate::progress::ProgressCell;
+pub use crate::progress::{ProgressCell, ProgressSignals};
 pub use crate::read::budget::ReadAheadBudget;
 use crate::read::cold_reads::ThrottledSource;
 pub use crate::read::cold_reads::{ColdReadQuota, HistoryReads, HistorySettings};

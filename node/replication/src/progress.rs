@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use causeway_core::checkpoint::Checkpoint;
 use causeway_core::ids::RuleVersion;
+use causeway_core::partition::PartitionId;
 use tokio::sync::{Notify, watch};
 
 #[derive(Debug)]
@@ -20,8 +21,22 @@ pub struct ProgressCell {
     inner: Mutex<Inner>,
     /// Rank of the newest committed checkpoint, which can be the last one of the run before.
     committed: watch::Sender<Option<Rank>>,
-    /// Notified when a run starts to wait for a commit. Shared by the cells of one proposer.
-    awaited: Arc<Notify>,
+    proposer: Option<(PartitionId, Arc<ProgressSignals>)>,
+}
+
+/// Shared by the cells of one proposer, so that it need not go through all of them.
+#[derive(Debug, Default)]
+pub struct ProgressSignals {
+    /// Notified when a run starts to wait for a commit.
+    pub awaited: Notify,
+    changed: Mutex<Vec<PartitionId>>,
+}
+
+impl ProgressSignals {
+    /// Partitions with a new checkpoint. A cell names its partition again only after that one was taken.
+    pub fn take_changed(&self) -> Vec<PartitionId> {
+        std::mem::take(&mut self.changed.lock().unwrap_or_else(PoisonError::into_inner))
+    }
 }
 
 /// Orders checkpoints. At the same offsets, the one with newer rules is the later one.
@@ -46,22 +61,26 @@ struct Inner {
 
 impl Default for ProgressCell {
     fn default() -> Self {
-        Self::telling(Arc::default())
+        Self { inner: Mutex::default(), committed: watch::Sender::new(None), proposer: None }
     }
 }
 
 impl ProgressCell {
-    /// Creates a cell that notifies the proposer when a run waits for a commit.
+    /// Creates a cell that tells the proposer when it changes, and when a run waits for a commit.
     #[must_use]
-    pub fn telling(awaited: Arc<Notify>) -> Self {
-        Self { inner: Mutex::default(), committed: watch::Sender::new(None), awaited }
+    pub fn telling(partition: PartitionId, signals: Arc<ProgressSignals>) -> Self {
+        Self { proposer: Some((partition, signals)), ..Self::default() }
     }
 
     /// Stores a newer checkpoint.
     pub fn store(&self, checkpoint: Checkpoint) {
         let mut inner = self.lock();
         inner.newest = Some(checkpoint);
-        inner.changed = true;
+        if !std::mem::replace(&mut inner.changed, true)
+            && let Some((partition, signals)) = &self.proposer
+        {
+            signals.changed.lock().unwrap_or_else(PoisonError::into_inner).push(partition.clone());
+        }
     }
 
     /// Returns the newest checkpoint, unless it was taken before. The caller must propose it to the cluster.
@@ -97,8 +116,10 @@ impl ProgressCell {
         let rank = Rank::of(checkpoint);
         let mut committed = self.committed.subscribe();
         let is_reached = |known: &Option<Rank>| *known >= Some(rank);
-        if !is_reached(&committed.borrow()) {
-            self.awaited.notify_one();
+        if !is_reached(&committed.borrow())
+            && let Some((_, signals)) = &self.proposer
+        {
+            signals.awaited.notify_one();
         }
         // The sender lives as long as `self`, so this completes only when the value is there.
         let _reached = committed.wait_for(is_reached).await;
@@ -112,6 +133,7 @@ impl ProgressCell {
 
 #[cfg(test)]
 mod tests {
+    use causeway_core::ids::StreamId;
     use causeway_test_support::replica::checkpoint;
     use futures::FutureExt as _;
 
@@ -130,8 +152,9 @@ mod tests {
 
     #[test]
     fn a_waiter_waits_for_its_checkpoint_or_a_newer_one() {
-        let awaited = Arc::new(Notify::new());
-        let cell = ProgressCell::telling(Arc::clone(&awaited));
+        let signals = Arc::new(ProgressSignals::default());
+        let (awaited, cell) =
+            (&signals.awaited, ProgressCell::telling(PartitionId::first_of(StreamId(1)), Arc::clone(&signals)));
         let wanted = checkpoint(1, 5);
         assert!(awaited.notified().now_or_never().is_none());
         assert!(cell.wait_committed(&wanted).now_or_never().is_none());

@@ -19,7 +19,7 @@ const MAXIMUM_SERVERS: usize = 4_096;
 pub enum RequestKind {
     Pull,
     Send,
-    /// Offsets of groups, and the ends of a queue that its own partition asks for.
+    /// Offsets of groups, and the ends of a queue that its own partition or a switchover asks for.
     Offset,
     /// Any request to a name server.
     Route,
@@ -28,15 +28,15 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    /// `copies` is true for a client of partitions.
-    pub(crate) fn of(code: i32, copies: bool) -> Self {
+    /// `is_urgent` is true for the clients of these two.
+    pub(crate) fn of(code: i32, is_urgent: bool) -> Self {
         match code {
             request::PULL_MESSAGE => Self::Pull,
             request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE => Self::Send,
             request::QUERY_CONSUMER_OFFSET | request::UPDATE_CONSUMER_OFFSET | request::GET_ALL_CONSUMER_OFFSET => {
                 Self::Offset
             }
-            request::GET_MIN_OFFSET | request::GET_MAX_OFFSET | request::SEARCH_OFFSET_BY_TIMESTAMP if copies => {
+            request::GET_MIN_OFFSET | request::GET_MAX_OFFSET | request::SEARCH_OFFSET_BY_TIMESTAMP if is_urgent => {
                 Self::Offset
             }
             request::GET_ROUTEINFO_BY_TOPIC

@@ -72,6 +72,8 @@ const CLOSE_STEP: Duration = Duration::from_millis(5);
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
+    /// True if it reads the ends of queues without waiting for the budget.
+    is_urgent: bool,
 }
 
 pub(crate) struct Inner {
@@ -136,7 +138,13 @@ impl Client {
             administration,
             closed,
         };
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(Self { is_urgent: inner.settings.copies, inner: Arc::new(inner) })
+    }
+
+    /// The same client for a caller that applications wait for. It reads the ends of queues outside the budget.
+    #[must_use]
+    pub fn urgent(self) -> Self {
+        Self { is_urgent: true, ..self }
     }
 
     /// Client that reaches the brokers directly when this one goes through a proxy. Needed for system topics, which
@@ -267,7 +275,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<Frame, Error> {
         let settings = &self.inner.settings;
-        let kind = RequestKind::of(request.code, settings.copies);
+        let kind = RequestKind::of(request.code, self.is_urgent);
         if kind == RequestKind::Admin {
             settings.budget.wait(address, timeout).await?;
         }

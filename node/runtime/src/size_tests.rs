@@ -1,14 +1,21 @@
 //! The work for one changed stream is the same among a hundred streams and among a thousand.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use causeway_core::command::Command;
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{Epoch, NodeId, Timestamp};
 use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
+use causeway_replication::request_error::RequestError;
+use causeway_test_support::replica::ME;
 use causeway_test_support::two_streams::{NOW, Replica, name, with_topics};
+use futures::future::join_all;
 
+use crate::connections::known_brokers::{Unconfirmed, VerifiedLists};
 use crate::status::StatusBoard;
 use crate::status::changes::{IN_TURN, StreamChanges};
 use crate::status::node::NodeReport;
@@ -33,13 +40,13 @@ fn one_changed_stream_is_reconciled_and_surveyed_alone() {
         assert_eq!(changes.take(&before, &board).conditions.len(), before.streams.len());
         replica.apply(Command::PauseStream { name: name("orders") });
         replica.state.partitions.get_mut(&last).unwrap().furthest_next += 1;
-        assert_eq!(affected(&before, &replica.state).len(), 2);
+        assert_eq!(affected(ME, &before, &replica.state).len(), 2);
 
         board.gauge(&last).unwrap().set_condition(RunState::Running, None, None, NOW);
         let changed = changes.take(&replica.state, &board).conditions;
         assert!(changed.contains(&last.stream) && changed.len() <= IN_TURN + 2, "{changed:?}");
         replica.change_instance("hohhot");
-        assert_eq!(affected(&before, &replica.state).len(), before.partitions.len());
+        assert_eq!(affected(ME, &before, &replica.state).len(), before.partitions.len());
     }
 }
 
@@ -83,5 +90,21 @@ fn a_report_has_only_what_changed_and_yet_the_other_node_shows_everything() {
         board.partition(&last, Epoch(2), NOW);
         assert_eq!(report(&mut writer), 1);
         assert_eq!(report(&mut ReportWriter::new(1 << 20)), all, "the node has restarted");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_streams_share_a_slow_verification_of_the_brokers_and_its_failure() {
+    let (view, verified, runs) = (with_topics(1).state, VerifiedLists::default(), Cell::new(0));
+    let silent = Err(RequestError::new(ErrorCode::TimedOut, "no answer"));
+    for result in [silent, Ok(Unconfirmed::new())] {
+        let verify = || async {
+            runs.update(|runs| runs + 1);
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            result.clone()
+        };
+        let results =
+            join_all((0..64).map(|_| verified.get(&view.instances[&name("hohhot")], None, &[], verify()))).await;
+        assert_eq!((results, runs.take()), (vec![result; 64], 1));
     }
 }

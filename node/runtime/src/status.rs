@@ -101,10 +101,8 @@ impl StatusBoard {
         owned(self.read().all())
     }
 
-    /// Like [`Self::partitions`], for one stream.
-    #[must_use]
-    pub fn partitions_of(&self, stream: StreamId) -> Figures {
-        owned(self.read().of(stream))
+    pub(crate) fn is_overview(&self) -> bool {
+        self.own.is_some()
     }
 
     /// Sets the condition of a whole stream, for example a missing topic or an unreachable instance, or clears it. With

@@ -6,6 +6,7 @@
 
 #[cfg(any(test, feature = "testing"))]
 mod faults;
+pub mod sharing;
 pub mod table;
 
 use std::any::Any;

@@ -20,6 +20,7 @@ use causeway_runtime::supervisor::discovery::{Discovering, discover};
 use causeway_runtime::supervisor::key_keeper::KeyKeeper;
 use causeway_runtime::supervisor::{group_progress, source_ends};
 use causeway_runtime::tasks::Tasks;
+use causeway_runtime::tasks::sharing::on_own_thread;
 use causeway_runtime::tasks::table::{self, Restarted};
 use causeway_runtime::telemetry::RateHistory;
 use causeway_runtime::verification;
@@ -63,7 +64,7 @@ impl Background {
         self.keep(table::PARTITION_RATES, |on| sampler::sample(move || on.cluster.view(), on.board, on.rates));
         self.keep(table::CLUSTER_RATES, |on| {
             let Everywhere { board, rates, .. } = on.everywhere;
-            sampler::sample(move || on.cluster.view(), board, rates)
+            on_own_thread(|| sampler::sample(move || on.cluster.view(), board, rates))
         });
         self.keep(table::PEER_STATUS, |on| peer_status::ask(on.cluster, on.everywhere.board, on.everywhere.nodes));
         self.keep(table::CHANGE_COUNTER, |on| on.reporter.watch());
@@ -128,7 +129,7 @@ impl Background {
                 instances: on.instances,
             })
         });
-        self.keep(table::LINK_MONITOR, |on| monitor::keep_checking(on.dr, on.monitor));
+        self.keep(table::LINK_MONITOR, |on| on_own_thread(|| monitor::keep_checking(on.dr, on.monitor)));
         self.keep(table::FAILOVER_RULES, |on| {
             failover_rule::keep_watching(on.dr, Automation { cluster: Arc::new(on.cluster), user: failover_rule::USER })
         });
@@ -137,7 +138,7 @@ impl Background {
         });
         self.keep(table::RECALLS, |on| recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
-        self.keep(table::DRIFT_WATCH, |on| drift::watch(on.cluster, on.instances, on.dr.links));
+        self.keep(table::DRIFT_WATCH, |on| on_own_thread(|| drift::watch(on.cluster, on.instances, on.dr.links)));
         self.keep(table::FINISHED_RETRIES, |on| {
             delayed::finished::keep(on.cluster.watch(), on.config.node.id, on.instances)
         });

@@ -31,7 +31,8 @@ pub(super) fn run(options: &Options) -> String {
         "One default link between two clusters of one broker ({}). Each topic has {QUEUES} queues and a consumer group. \
          Traffic is {} single messages of {BODY} bytes a second, into all queues in turn. One run of each size. CPU and \
          memory are those of the busiest node; brokers count together, with their name servers. Times end when the \
-         target has the result for every queue, or when the command returns.",
+         target has the result for every queue, or when the command returns; those of commands that only read are \
+         medians of five. The switchover has no traffic, and `--route-seconds 0`.",
         processor(),
         grouped(options.rate)
     );

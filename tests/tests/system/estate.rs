@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
 
-use causeway_rocketmq::wire::code::request;
+use causeway_rocketmq::stub::Fault;
+use causeway_rocketmq::wire::code::{request, response};
 use causeway_tests::estate::{Estate, StubBroker, topic};
 use causeway_tests::link::{LINK, wait};
 use causeway_tests::members::succeeded;
@@ -99,6 +100,21 @@ fn ten_times_the_topics_take_only_more_pulls_and_changes_are_still_found() {
     let shown = pair.run("link show dr");
     assert!(shown.contains("1 paused") && shown.contains("dr.estate-9") && shown.lines().count() < 20, "{shown}");
     assert!(pair.run("link show dr --all").lines().count() > 700);
+}
+
+#[test]
+fn a_switchover_shows_its_progress_without_batches_and_reads_the_ends_of_queues_outside_the_budget() {
+    let (pair, estate) = Pair::linked((40, 25));
+    let budgeted = || pair.node.metric("causeway_broker_requests_total", &["\"source\"", "\"admin\""]).unwrap();
+    let (before, source) = (budgeted(), &pair.source.stub);
+    let unknown = Fault::Answer(response::REQUEST_CODE_NOT_SUPPORTED, "request type 18 not supported".to_owned());
+    source.fault(request::UPDATE_AND_CREATE_TOPIC_LIST, unknown);
+    (0..estate.topics)
+        .for_each(|_| source.fault(request::UPDATE_AND_CREATE_TOPIC, Fault::Delay(Duration::from_secs(2))));
+    let shown = pair.run("link switchover dr --to target --route-seconds 0");
+    assert!(shown.contains("topics left to change at source: 40"), "{shown}");
+    assert_eq!(pair.node.get(LINK)["primary"], "target");
+    assert!(budgeted() - before < estate.queues() as f64, "{} after {before}", budgeted());
 }
 
 #[test]

@@ -250,7 +250,16 @@ impl State {
         }
     }
 
-    fn keep_link(&mut self, link: Link, now: Timestamp) -> Outcome {
+    pub(super) fn report_progress(&mut self, id: LinkId, since: Timestamp, progress: &str) -> Outcome {
+        let is_at_step = |link: &Link| link.operation.as_ref().is_some_and(|operation| operation.since == since);
+        if let Some(link) = self.links.values_mut().find(|link| link.id == id && is_at_step(link)) {
+            link.extensions.progress = Some(progress.chars().take(MAXIMUM_WAIT_TEXT).collect());
+        }
+        Outcome::Done
+    }
+
+    fn keep_link(&mut self, mut link: Link, now: Timestamp) -> Outcome {
+        link.extensions.progress = None;
         let version = link.version.saturating_add(1);
         self.links.insert(link.spec.name.clone(), Link { version, changed_at: now, ..link });
         Outcome::Changed(version)

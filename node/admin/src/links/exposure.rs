@@ -1,6 +1,6 @@
 //! `/v1/links/NAME/exposure`: the RPO of a link for every minute of the last day.
 //!
-//! Measured by the server every few seconds, never by a request. Each node knows only the time since its start.
+//! Measured by the server every 5 to 30 seconds, never by a request. Each node knows only the time since its start.
 
 use std::sync::PoisonError;
 
@@ -33,7 +33,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 /// Measures the RPO of all links, unless this was done a moment ago.
 pub(crate) fn look(site: &AppState, view: &State, now: Timestamp) {
     let mut exposures = site.exposures.lock().unwrap_or_else(PoisonError::into_inner);
-    if view.links.is_empty() || !exposures.is_due(now) {
+    if view.links.is_empty() || !exposures.is_due(now, view.partitions.len()) {
         return;
     }
     let streams = by_link(survey(view, &site.context.board));

@@ -26,10 +26,11 @@ impl Exposures {
         self.links.get(&link).into_iter().flatten().copied().collect()
     }
 
-    /// True unless the links were measured less than [`PAUSE`] ago.
-    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
-        let is_due = |at: Timestamp| !(0..PAUSE).contains(&now.0.saturating_sub(at.0));
-        self.measured_at.is_none_or(is_due)
+    /// True unless the links were measured a moment ago. A measurement goes through all partitions, so with many
+    /// of them it is made only twice a minute.
+    pub(crate) fn is_due(&self, now: Timestamp, partitions: usize) -> bool {
+        let pause = i64::try_from(partitions).unwrap_or(i64::MAX).clamp(PAUSE, MINUTE / 2);
+        self.measured_at.is_none_or(|at| !(0..pause).contains(&now.0.saturating_sub(at.0)))
     }
 
     /// Adds the RPO of every link, in seconds. Forgets the points of all other links.

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use crate::links::{CONCURRENCY, bus_topics};
 
 /// Number of queues whose ends are read concurrently. Each attempt reads all, which may be thousands in a far region.
-const ENDS_CONCURRENCY: usize = 64;
+const ENDS_CONCURRENCY: usize = 256;
 
 /// Number of the newest messages of a queue that show whether producers still send.
 const NEWEST: u32 = 32;
@@ -68,7 +68,7 @@ pub(super) async fn drain(
     arrivals: &mut Option<Arrivals>,
 ) -> Result<(), String> {
     let parts = parts(view, link, from)?;
-    let client = instances.connect(from, Purpose::Lookup).await.map_err(|error| error.to_string())?;
+    let client = instances.connect(from, Purpose::Lookup).await.map_err(|error| error.to_string())?.urgent();
     let ends = futures::stream::iter(&parts).map(|(id, _, queue)| {
         let client = &client;
         async move {

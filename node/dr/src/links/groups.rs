@@ -11,7 +11,7 @@ mod due;
 mod queues;
 mod tables;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -243,7 +243,8 @@ pub(super) async fn look_again(
     pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
     let names = &ends.source_names;
-    let [source_brokers, target_brokers] = due.follow(ends, scope, source);
+    let all = due.follow(ends, scope, source);
+    let [source_brokers, target_brokers] = due.brokers.clone();
     let missing_sources = source.refresh(&ends.source, scope.way.0, &source_brokers).await?;
     let pops = match pops {
         Some(pops) => {
@@ -254,8 +255,10 @@ pub(super) async fn look_again(
         None => &Pops::default(),
     };
     let missing_targets = target.refresh(&ends.target, scope.way.1, &target_brokers).await?;
-    due.add(source.take_changed().iter().chain(pops.groups()).filter_map(|full| names.own(full)));
-    due.add(target.take_changed().iter().filter_map(|full| ends.target_names.own(full)));
+    let [of_source, of_target] = &due.queues;
+    let [at_source, at_target] = [source.take_changed(of_source), target.take_changed(of_target)];
+    due.add(at_source.iter().chain(pops.groups()).filter_map(|full| names.own(full)));
+    due.add(at_target.iter().filter_map(|full| ends.target_names.own(full)));
     let only =
         due.take(std::mem::take(&mut source.has_removed) || pops.has_gap(), [&missing_sources, &missing_targets]);
     let mut selected: BTreeMap<String, &Offsets> = match &only {
@@ -265,9 +268,9 @@ pub(super) async fn look_again(
         None => source.groups.iter().filter_map(|(full, offsets)| Some((names.own(full)?, offsets))).collect(),
     };
     selected.retain(|group, _| scope.selects(group));
-    let topics: BTreeSet<&str> =
+    let topics: HashSet<&str> =
         selected.values().flat_map(|offsets| offsets.keys()).map(|place| place.topic.as_str()).collect();
-    let mut queues = Queues::new(ends, scope, |topic| only.is_none() || topics.contains(topic));
+    let mut queues = all.unwrap_or_else(|| Queues::new(ends, scope, |topic| only.is_none() || topics.contains(topic)));
     queues.leave_out(&missing_sources, &missing_targets);
     // Groups that pop have committed more than they have consumed.
     let popped = selected

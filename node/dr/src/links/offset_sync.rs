@@ -22,7 +22,7 @@ mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::command::Command;
@@ -157,7 +157,7 @@ async fn sync<P: Proposer + Sync>(keeping: &Keeping<P>, id: LinkId, mut memories
     let Some(link) = view.link_by_id(id).filter(|link| keeps_groups(link)) else { return memories };
     let visits = link.copy_directions().into_iter().map(|way| {
         let mut memory = memories.remove(way.0).unwrap_or_default();
-        let visitor = Visitor { keeping, view: &view, link, way, copied_back: OnceLock::new() };
+        let visitor = Visitor { keeping, view: &view, link, way };
         async move {
             let before = std::mem::take(&mut memory.remarks).failures;
             let late = || format!("the look took longer than {} s", CHECK_TIMEOUT.as_secs());
@@ -201,8 +201,6 @@ struct Visitor<'a, P> {
     link: &'a Link,
     /// Groups are consumed at the first instance, and their offsets are kept in sync at the second.
     way: CopyDirection<'a>,
-    /// Topics of the target that streams copy back into their source topics.
-    copied_back: OnceLock<BTreeSet<&'a str>>,
 }
 
 impl<P: Proposer + Sync> Visitor<'_, P> {

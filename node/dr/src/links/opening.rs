@@ -89,11 +89,12 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                 && (CONCURRENCY..shown).contains(&left.get())
             {
                 shown = left.get();
-                let waits_for = Some(Operation::progress(at, shown));
-                let report =
-                    Command::ReportStep { link: link.id, step: operation.step, since: operation.since, waits_for };
-                // The result of the step is reported anyway.
-                let _shown = self.proposer.propose(report).await;
+                let progress = format!("topics left to change at {at}: {shown}");
+                let report = Command::ReportProgress { link: link.id, since: operation.since, progress };
+                if report.since() <= self.proposer.view().cluster_version {
+                    // The result of the step is reported anyway.
+                    let _shown = self.proposer.propose(report).await;
+                }
             }
         }
     }

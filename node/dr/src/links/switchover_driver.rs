@@ -36,6 +36,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of one attempt at a link's step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Added for each topic. An attempt reads all routes and ends, and would never finish for a large link in a far region.
+const TOPIC_TIMEOUT: Duration = Duration::from_millis(30);
+
 /// Dependencies of [`conduct`].
 pub struct SwitchoverDriver<P> {
     /// Commits steps.
@@ -145,7 +148,9 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             }
         };
         let late = || Err(format!("{from} or {} answers too slowly", operation.to));
-        let waits_for = timeout(STEP_TIMEOUT, step).await.unwrap_or_else(|_| late()).err();
+        let topics = u32::try_from(view.streams_from(&link.spec.name, from).count()).unwrap_or(u32::MAX);
+        let limit = STEP_TIMEOUT.saturating_add(TOPIC_TIMEOUT.saturating_mul(topics));
+        let waits_for = timeout(limit, step).await.unwrap_or_else(|_| late()).err();
         let waits_for: Option<String> = waits_for.map(|why| why.chars().take(MAXIMUM_WAIT_TEXT).collect());
         if waits_for.is_some() && waits_for == operation.waits_for {
             return memory;

@@ -17,7 +17,7 @@ use causeway_core::link::{FoundTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
-use causeway_core::stream::DesiredState;
+use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::{ClientPool, Purpose};
@@ -51,11 +51,16 @@ type Refused = BTreeMap<Endpoint, (String, Instant)>;
 /// With fewer streams, a check costs less than finding out whether it is needed.
 const MANY: usize = 256;
 
+/// Time for which such a link puts off a check if only partitions and groups have changed, as they do all the time
+/// while it starts. They decide only whether a topic is shown as gone.
+const PUT_OFF: Duration = Duration::from_secs(20);
+
 /// What a check depends on.
 struct Grounds {
     view: Arc<State>,
     /// Hash of the topics and brokers of each instance that is copied from.
     names: Vec<u64>,
+    at: Instant,
 }
 
 impl Grounds {
@@ -68,15 +73,22 @@ impl Grounds {
             let listed = names(&instances.connect(from, Purpose::Lookup).await.ok()?).await.ok()?;
             hashes.push(BuildHasherDefault::<DefaultHasher>::new().hash_one(listed));
         }
-        Some(Self { view, names: hashes })
+        Some(Self { view, names: hashes, at: Instant::now() })
     }
 
-    fn is_like(&self, Self { view, names }: &Self) -> bool {
+    fn has_topics_of(&self, Self { view, names, .. }: &Self) -> bool {
+        let version = |link: &Link| (link.id, link.version);
         self.names == *names
-            && self.view.links == view.links
+            && self.view.links.values().map(version).eq(view.links.values().map(version))
             && Arc::ptr_eq(&self.view.catalog, &view.catalog)
             && self.view.connects_like(view)
-            && self.view.streams_changed_since(view).is_empty()
+            && self.view.streams == view.streams
+    }
+
+    fn is_like(&self, before: &Self) -> bool {
+        self.has_topics_of(before)
+            && self.view.links == before.view.links
+            && self.view.streams_changed_since(&before.view).is_empty()
     }
 }
 
@@ -93,7 +105,11 @@ pub async fn keep<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, b
         let link = proposer.view().link_by_id(id).filter(|link| is_running(link)).cloned();
         if let Some(link) = link {
             let grounds = timeout(INTERVAL, Grounds::read(instances, proposer.view(), &link)).await.ok().flatten();
-            if !grounds.as_ref().zip(settled.as_ref()).is_some_and(|(now, before)| now.is_like(before)) {
+            let both = grounds.as_ref().zip(settled.as_ref());
+            if both.is_some_and(|(now, before)| now.has_topics_of(before) && before.at.elapsed() < PUT_OFF) {
+                return (refused, settled);
+            }
+            if !both.is_some_and(|(now, before)| now.is_like(before)) {
                 let findings = follow(proposer, instances, &link, &mut refused).await;
                 tell(&link, &board.note(id, findings.clone()), &findings);
                 if findings.failure.is_some() || !findings.left_out.is_empty() {
@@ -227,10 +243,16 @@ async fn give_streams<P: Proposer>(
 ) {
     refused.retain(|_, (_, at)| at.elapsed() < RETRY_INTERVAL);
     let (again, new): (Vec<_>, Vec<_>) = topics.into_iter().partition(|found| refused.contains_key(&found.source));
-    let proposals = futures::stream::iter(new).map(|found| async move {
-        let outcome = proposer.propose(Command::FollowTopic { link: link.id, found: found.clone() }).await;
-        (found, outcome.map_err(|error| error.to_string()))
-    });
+    // Asked before each proposal, because all nodes go through the same list.
+    let is_followed = |found: &FoundTopic| {
+        let is_member = |stream: &Stream| stream.link.as_ref().is_some_and(|member| member.link == link.spec.name);
+        proposer.view().streams_reading(&found.source).into_iter().any(is_member)
+    };
+    let proposals =
+        futures::stream::iter(new.into_iter().filter(|found| !is_followed(found))).map(|found| async move {
+            let outcome = proposer.propose(Command::FollowTopic { link: link.id, found: found.clone() }).await;
+            (found, outcome.map_err(|error| error.to_string()))
+        });
     let answers: Vec<_> = proposals.buffer_unordered(PROPOSALS).collect().await;
     for (found, outcome) in answers {
         match outcome {

@@ -115,7 +115,7 @@ impl<S: Source> Reader<S> {
                 }
             }
             if self.due == 0 {
-                self.gather(staged).await;
+                Box::pin(self.gather(staged)).await;
             }
             if let Some(ready) = staged.take() {
                 self.due = self.due.saturating_sub(1);

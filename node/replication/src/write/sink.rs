@@ -289,7 +289,7 @@ impl<K: Sink> TargetWriter<K> {
                 }
                 Ok(_) => {}
                 Err(failure) => {
-                    if let Err(exit) = self.wait(&failure).await {
+                    if let Err(exit) = Box::pin(self.wait(&failure)).await {
                         return exit.into();
                     }
                 }

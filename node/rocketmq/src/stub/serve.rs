@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -40,20 +40,15 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin + Send + 'static,
 {
-    let write = Arc::new(Mutex::new(write));
+    let write = Arc::new(Mutex::new(BufWriter::new(write)));
     let mut connection = Connection { shared: Arc::clone(shared), peer, write, held: JoinSet::new() };
     let mut buffer = BytesMut::new();
     loop {
-        loop {
-            match frame::split(&mut buffer, MAX_FRAME_BYTES) {
-                Ok(Some(bytes)) => {
-                    if connection.handle(bytes).await.is_none() {
-                        return;
-                    }
-                }
-                Ok(None) => break,
-                Err(_) => return,
-            }
+        let stays_open = connection.handle_all(&mut buffer).await.is_some();
+        // One write for all responses. If the peer is gone, the next read ends the connection.
+        let _gone = connection.write.lock().await.flush().await;
+        if !stays_open {
+            return;
         }
         if buffer.is_empty() {
             buffer.reserve(READ_ROOM);
@@ -66,6 +61,13 @@ where
 }
 
 impl<W: AsyncWrite + Unpin + Send + 'static> Connection<W> {
+    async fn handle_all(&mut self, buffer: &mut BytesMut) -> Option<()> {
+        while let Some(bytes) = frame::split(buffer, MAX_FRAME_BYTES).ok()? {
+            self.handle(bytes).await?;
+        }
+        Some(())
+    }
+
     /// Handles one frame. `None` means that the connection must be closed.
     async fn handle(&mut self, bytes: Bytes) -> Option<()> {
         let serialization = frame::serialization(&bytes).ok()?;
@@ -130,9 +132,7 @@ impl<W: AsyncWrite + Unpin + Send + 'static> Connection<W> {
     }
 
     async fn send(&self, bytes: &[u8]) {
-        // If the peer is gone, the next read ends the connection.
         let _gone = self.write.lock().await.write_all(bytes).await;
-        let _gone = self.write.lock().await.flush().await;
     }
 }
 

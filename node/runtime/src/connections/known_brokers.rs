@@ -5,20 +5,18 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::instance::{Instance, StoreMark};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::{BrokerInfo, KnownBrokers, Route, StoredMessage};
-use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Time after which the same brokers are verified again.
 const VERIFY_AFTER: Duration = Duration::from_secs(20);
-
-/// Longest wait for the verification of another stream.
-const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Part of the known brokers that a client relies on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,8 +62,14 @@ pub type Unconfirmed = BTreeMap<String, RequestError>;
 #[derive(Default)]
 pub(crate) struct VerifiedLists {
     results: Mutex<BTreeMap<InstanceIdentity, Verified>>,
-    turns: Mutex<BTreeMap<InstanceIdentity, Arc<tokio::sync::Mutex<()>>>>,
+    turns: Mutex<BTreeMap<Way, Arc<Turn>>>,
 }
+
+/// An instance, and the network that replaces its own.
+type Way = (InstanceIdentity, Option<Name>);
+
+/// Held during a verification. Has the last error that was not noted as a result, and its time.
+type Turn = tokio::sync::Mutex<Option<(Instant, RequestError)>>;
 
 struct Verified {
     at: Instant,
@@ -76,19 +80,35 @@ struct Verified {
 }
 
 impl VerifiedLists {
-    /// Waits a while for a verification that is under way, whose result may spare another one.
-    pub(crate) async fn turn(&self, instance: &Instance) -> Option<OwnedMutexGuard<()>> {
-        let turn =
-            Arc::clone(self.turns.lock().unwrap_or_else(PoisonError::into_inner).entry(instance.identity).or_default());
-        tokio::time::timeout(PATIENCE, turn.lock_owned()).await.ok()
+    /// Returns a recent result for these brokers, or that of `verify`. Only one verification runs at a time, because it
+    /// goes through all partitions. Callers that have waited for it share its error too.
+    pub(crate) async fn get(
+        &self,
+        instance: &Instance,
+        network: Option<&Name>,
+        listed: &[BrokerInfo],
+        verify: impl Future<Output = Result<Unconfirmed, RequestError>>,
+    ) -> Result<Unconfirmed, RequestError> {
+        let (called, key) = (Instant::now(), (instance.identity, network.cloned()));
+        let turn = Arc::clone(self.turns.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default());
+        let mut failure = turn.lock().await;
+        if let Some(result) = self.recent(instance, listed) {
+            return result;
+        }
+        if let Some((_, error)) = failure.as_ref().filter(|(at, _)| *at > called) {
+            return Err(error.clone());
+        }
+        let result = verify.await;
+        match &result {
+            // Such a failure may end at any time.
+            Err(error) if error.code != ErrorCode::OtherBroker => *failure = Some((Instant::now(), error.clone())),
+            _ => self.note(instance, listed.to_vec(), result.clone()),
+        }
+        result
     }
 
     /// Result for the same brokers. A doubt counts only until something else is known of the instance.
-    pub(crate) fn recent(
-        &self,
-        instance: &Instance,
-        listed: &[BrokerInfo],
-    ) -> Option<Result<Unconfirmed, RequestError>> {
+    fn recent(&self, instance: &Instance, listed: &[BrokerInfo]) -> Option<Result<Unconfirmed, RequestError>> {
         let verified = self.results.lock().unwrap_or_else(PoisonError::into_inner);
         let known = verified.get(&instance.identity)?;
         let is_clear = known.result.as_ref().is_ok_and(Unconfirmed::is_empty);
@@ -106,7 +126,7 @@ impl VerifiedLists {
         })
     }
 
-    pub(crate) fn note(&self, instance: &Instance, listed: Vec<BrokerInfo>, result: Result<Unconfirmed, RequestError>) {
+    fn note(&self, instance: &Instance, listed: Vec<BrokerInfo>, result: Result<Unconfirmed, RequestError>) {
         let known = Verified { at: Instant::now(), instance: instance.clone(), listed, result };
         self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.identity, known);
     }

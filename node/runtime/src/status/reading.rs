@@ -23,7 +23,7 @@ impl StatusBoard {
         let own = self.own.as_deref().unwrap_or(self);
         let gauges = own.partitions.read().unwrap_or_else(PoisonError::into_inner);
         let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
-        Reading { own, is_overview: self.own.is_some(), gauges, peers }
+        Reading { own, is_overview: self.is_overview(), gauges, peers }
     }
 }
 

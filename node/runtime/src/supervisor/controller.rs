@@ -43,6 +43,9 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// Half of the proposals that may wait at once.
 const MOST_PLACEMENTS: usize = 2_048;
 
+/// Pause after a plan of a cluster that is large enough for so many, in which further changes gather.
+const LARGE_PAUSE: Duration = Duration::from_millis(200);
+
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -119,6 +122,7 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
     // Each plan goes through all partitions, so their number must not grow with the cluster.
     let placements = (view.partitions.len() / 8).clamp(Limits::default().placements, MOST_PLACEMENTS);
     let limits = Limits { placements, balances, ..Limits::default() };
+    let is_large = placements == MOST_PLACEMENTS;
     let mut grounds = Grounds { term, view: Planned(view), signs, limits };
     let rests = memory.at_rest.as_ref() == Some(&grounds);
     let done = if rests { Placing::Rests } else { place(authority, &mut grounds).await };
@@ -127,6 +131,9 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
         memory.unsettled = Some(term);
     }
     reconcile_members(authority, &mut memory.stuck_membership).await;
+    if !rests && is_large {
+        tokio::time::sleep(LARGE_PAUSE).await;
+    }
     matches!(done, Placing::Rests | Placing::Done)
 }
 

@@ -74,7 +74,7 @@ pub struct Discovering<P> {
 /// Checks streams until the cluster handle is gone.
 pub async fn discover<P: Proposer>(discovering: Discovering<P>) {
     let mut changes = pin!(view_changes(discovering.proposer.watch(), PAUSE));
-    let mut schedule = Schedule::new(discovering.interval);
+    let mut schedule = Schedule::new(discovering.board.me(), discovering.interval);
     // An earlier run of this task may have left conditions of streams that were paused since.
     let view = discovering.proposer.view();
     for paused in view.streams.values().filter(|stream| stream.desired != DesiredState::Running) {
@@ -82,6 +82,8 @@ pub async fn discover<P: Proposer>(discovering: Discovering<P>) {
     }
     let mut looks = FuturesUnordered::new();
     loop {
+        // Thousands of checks in a row may need no request, and must not keep the thread.
+        tokio::task::coop::consume_budget().await;
         let room = CONCURRENCY.saturating_sub(looks.len());
         for stream in schedule.begin(Instant::now(), room) {
             looks.push(look(discovering.clone(), stream));

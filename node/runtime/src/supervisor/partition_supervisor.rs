@@ -208,11 +208,12 @@ impl<P: Proposer> PartitionSupervisor<P> {
         let lease = self.deps.lease.lease_guard();
         let (me, view) = (self.deps.me, self.deps.proposer.view());
         let before = std::mem::replace(&mut self.seen, Arc::clone(&view));
-        let mut due = affected(&before, &view);
+        let mut due = affected(me, &before, &view);
         due.append(&mut self.due);
         self.running.releases.keep_current(me, &view);
         self.deps.shared.instances.keep_current(&view);
-        if !due.is_empty() || before.links != view.links {
+        // This node's share of a limit also depends on the partitions of others.
+        if !due.is_empty() || before.links != view.links || !view.streams_changed_since(&before).is_empty() {
             self.paces.keep_current(me, &view);
         }
         share_history(me, &view, &self.deps.shared.history);

@@ -12,7 +12,7 @@
 //! - A cell is notified only of checkpoints in the committed state.
 //! - No partition's progress waits for that of others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -21,20 +21,21 @@ use causeway_core::command::Progress;
 use causeway_core::ids::{Epoch, Timestamp};
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
-use causeway_replication::ProgressCell;
 use causeway_replication::gauge::PartitionGauge;
-use tokio::sync::Notify;
+use causeway_replication::{ProgressCell, ProgressSignals};
 
 #[derive(Debug, Default)]
 pub struct ProgressBoard {
     partitions: Mutex<Partitions>,
-    /// Notified when a run starts to wait for a commit.
-    awaited: Arc<Notify>,
+    signals: Arc<ProgressSignals>,
 }
 
 #[derive(Debug, Default)]
 struct Partitions {
     watched: BTreeMap<PartitionId, Watched>,
+    /// Includes all that have progress to report, and none in flight.
+    due: BTreeSet<PartitionId>,
+    in_flight: Vec<PartitionId>,
     /// Last partition of a collection that was full. The next one starts behind it, so that every partition gets its
     /// turn.
     collected_to: Option<PartitionId>,
@@ -77,7 +78,7 @@ impl Watched {
 impl ProgressBoard {
     /// Starts to watch a run. The run stores its progress in the returned cell.
     pub fn watch(&self, id: &PartitionId, gauge: Arc<PartitionGauge>) -> Arc<ProgressCell> {
-        let cell = Arc::new(ProgressCell::telling(Arc::clone(&self.awaited)));
+        let cell = Arc::new(ProgressCell::telling(id.clone(), Arc::clone(&self.signals)));
         let mut partitions = self.lock();
         let entry = partitions.watched.entry(id.clone()).or_insert_with(|| Watched {
             cell: None,
@@ -105,24 +106,26 @@ impl ProgressBoard {
     /// Returns when a run has started to wait for a commit: before its first send, after a loss at the target, or
     /// before a fault.
     pub async fn awaited(&self) {
-        self.awaited.notified().await;
+        self.signals.awaited.notified().await;
     }
 
     /// Returns progress that is not committed yet, of at most `maximum` partitions. If there are more, the next
     /// collection continues behind the last one. Must be followed by [`Self::settle`] or [`Self::failed`].
     pub fn collect(&self, maximum: usize) -> Vec<Progress> {
-        let Partitions { watched, collected_to } = &mut *self.lock();
-        let begin = collected_to.take();
-        let behind = (begin.as_ref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let report = |(id, entry): (&PartitionId, &mut Watched)| entry.report(id);
-        let mut progress: Vec<_> =
-            watched.range_mut::<PartitionId, _>(behind).filter_map(report).take(maximum).collect();
-        if let Some(begin) = &begin {
-            let room = maximum.saturating_sub(progress.len());
-            progress.extend(watched.range_mut(..=begin).filter_map(report).take(room));
+        let Partitions { watched, due, in_flight, collected_to } = &mut *self.lock();
+        due.extend(self.signals.take_changed());
+        let (mut last, mut progress) = (collected_to.take(), Vec::new());
+        while progress.len() < maximum {
+            let behind = (last.as_ref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+            let Some(id) = due.range::<PartitionId, _>(behind).next().or_else(|| due.first()).cloned() else { break };
+            last = due.take(&id);
+            if let Some(report) = watched.get_mut(&id).and_then(|entry| entry.report(&id)) {
+                progress.push(report);
+                in_flight.push(id);
+            }
         }
         if progress.len() >= maximum {
-            *collected_to = progress.last().map(|report| report.partition.clone());
+            *collected_to = last;
         }
         progress
     }
@@ -131,9 +134,10 @@ impl ProgressBoard {
     /// Either another ownership or a recreated queue is current, and the run is about to be stopped. Or a run restarted
     /// under the same epoch reported less than is already committed, which resolves itself as soon as it has caught up.
     pub fn settle(&self, view: &State, now: Timestamp) -> Vec<PartitionId> {
-        let mut partitions = self.lock();
+        let Partitions { watched, due, in_flight, .. } = &mut *self.lock();
         let mut refused = Vec::new();
-        for (id, entry) in &mut partitions.watched {
+        for id in &std::mem::take(in_flight) {
+            let Some(entry) = watched.get_mut(id) else { continue };
             let Some(reported) = entry.in_flight.take() else { continue };
             let committed = view.partitions.get(id).and_then(|partition| partition.checkpoint.as_ref());
             if committed == Some(&reported) {
@@ -148,16 +152,24 @@ impl ProgressBoard {
             {
                 cell.committed(committed);
             }
+            if entry.is_over() {
+                watched.remove(id);
+            } else if entry.waiting.is_some() {
+                due.insert(id.clone());
+            }
         }
-        partitions.watched.retain(|_, entry| !entry.is_over());
         refused
     }
 
     /// Handles a collection that failed or has an unknown result. Reporting it again is harmless.
     pub fn failed(&self) {
-        for entry in self.lock().watched.values_mut() {
-            if let Some(reported) = entry.in_flight.take() {
+        let Partitions { watched, due, in_flight, .. } = &mut *self.lock();
+        for id in in_flight.drain(..) {
+            if let Some(entry) = watched.get_mut(&id)
+                && let Some(reported) = entry.in_flight.take()
+            {
                 entry.waiting.get_or_insert(reported);
+                due.insert(id);
             }
         }
     }

@@ -20,6 +20,7 @@ mod proof;
 #[cfg(test)]
 mod tests;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -84,19 +85,11 @@ pub async fn recognise<P: Proposer>(
             return BrokerCheck { view: &view, instance, client, listed, topic: Some(topic) }.run(proposer).await;
         }
     };
-    let _turn = instances.verified.turn(instance).await;
-    if let Some(result) = instances.verified.recent(instance, &listed) {
-        return result;
-    }
-    let result = match of_instance(&view, instance, listed.clone()) {
-        Ok(listed) => BrokerCheck { view: &view, instance, client, listed, topic: None }.run(proposer).await,
-        Err(unclear) => Err(unclear),
+    let verify = async {
+        let listed = of_instance(&view, instance, listed.clone())?;
+        BrokerCheck { view: &view, instance, client, listed, topic: None }.run(proposer).await
     };
-    // Other failures may end at any time.
-    if result.as_ref().err().is_none_or(|error| error.code == ErrorCode::OtherBroker) {
-        instances.verified.note(instance, listed, result.clone());
-    }
-    result
+    instances.verified.get(instance, way.network, &listed, Box::pin(verify)).await
 }
 
 /// Drops brokers of other clusters from a list.
@@ -104,7 +97,7 @@ pub async fn recognise<P: Proposer>(
 /// # Errors
 /// [`RequestError`] that names the clusters if nothing says which one is meant, or if that one is not there.
 fn of_instance(view: &State, instance: &Instance, listed: Vec<BrokerInfo>) -> Result<Vec<BrokerInfo>, RequestError> {
-    let used: BTreeSet<&str> = uses(view, instance).map(|used| used.broker).collect();
+    let used = LazyCell::new(|| BTreeSet::from_iter(uses(view, instance).map(|used| used.broker)));
     let is_known = |broker: &BrokerInfo| instance.brokers.contains_key(&*broker.name) || used.contains(&*broker.name);
     let all: BTreeSet<String> = listed.iter().map(|broker| broker.cluster.clone()).collect();
     let known = cluster_of(instance);

@@ -47,7 +47,7 @@ pub struct Run {
     pub stopping: bool,
 }
 
-/// Activity of this node, as input of [`reconcile`].
+/// Activity of this node, as input of [`action`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Running {
     /// Runs that have not ended.
@@ -70,13 +70,6 @@ pub enum Action {
     Renew(PartitionId),
     /// Wait for the end of its run, the end of its back-off, or the reply to a proposal.
     Wait(PartitionId),
-}
-
-/// Returns one action for every partition that runs here, should run here, or is to be released.
-#[must_use]
-pub fn reconcile(me: NodeId, view: &State, running: &Running) -> Vec<Action> {
-    let others = view.partitions.keys().filter(|id| !running.runs.contains_key(id));
-    running.runs.keys().chain(others).filter_map(|id| action(me, view, running, id)).collect()
 }
 
 /// The action for one partition.
@@ -105,13 +98,13 @@ pub fn action(me: NodeId, view: &State, running: &Running, id: &PartitionId) -> 
 
 /// Partitions whose action may be another one than in an earlier state.
 #[must_use]
-pub fn affected(before: &State, view: &State) -> BTreeSet<PartitionId> {
+pub fn affected(me: NodeId, before: &State, view: &State) -> BTreeSet<PartitionId> {
     if !view.connects_like(before) {
         return before.partitions.keys().chain(view.partitions.keys()).cloned().collect();
     }
     let streams = view.streams_changed_since(before).into_iter();
     let partitions = streams.flat_map(|stream| before.partitions_of(stream).chain(view.partitions_of(stream)));
-    partitions.map(|(id, _)| id.clone()).collect()
+    partitions.filter(|(_, partition)| partition.owner == Some(me)).map(|(id, _)| id.clone()).collect()
 }
 
 /// Versions with which this node should run a partition; none if it should not run it. A partition whose source queue

@@ -13,7 +13,7 @@ use causeway_test_support::replica::{ME, OTHER, Replica};
 use proptest::prelude::*;
 
 use crate::supervisor::pending_releases::Stage;
-use crate::supervisor::reconcile::{Action, Run, RunVersions, Running, reconcile, versions_to_run};
+use crate::supervisor::reconcile::{Action, Run, RunVersions, Running, action, versions_to_run};
 
 /// Carries out actions like the actor, except that runs do not end by themselves. Returns the proposals.
 fn carry_out(view: &State, running: &mut Running, actions: &[Action]) -> Vec<(PartitionId, Command)> {
@@ -52,6 +52,12 @@ fn settled(me: NodeId, view: &State, running: &mut Running) {
         carry_out(view, running, &actions);
         end_what_stops(running);
     }
+}
+
+/// Returns one action for every partition that runs here, should run here, or is to be released.
+fn reconcile(me: NodeId, view: &State, running: &Running) -> Vec<Action> {
+    let others = view.partitions.keys().filter(|id| !running.runs.contains_key(id));
+    running.runs.keys().chain(others).filter_map(|id| action(me, view, running, id)).collect()
 }
 
 #[test]

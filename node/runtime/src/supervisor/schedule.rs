@@ -3,12 +3,16 @@
 //! A stream is due when it appears, when one of its instances or their connection changes, and one interval after a
 //! successful check. After a failed check it is due sooner: after 1 s, doubling up to the interval. Pure: time comes
 //! from the caller.
+//!
+//! Nodes divide many new streams: each begins with its own share, and leaves to the next round those that have got
+//! their partitions from another node meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
-use causeway_core::ids::StreamId;
+use causeway_core::ids::{NodeId, StreamId};
 use causeway_core::shared_map::SharedMap;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
@@ -22,14 +26,24 @@ const MANY: usize = 64;
 
 #[derive(Debug)]
 pub struct Schedule {
+    me: Option<NodeId>,
     interval: Duration,
     streams: BTreeMap<StreamId, Entry>,
     /// Streams that are not being checked, in their order.
-    queue: BTreeSet<(bool, Instant, StreamId)>,
+    queue: BTreeSet<(Turn, Instant, StreamId)>,
     /// State that `streams` follow.
     seen: State,
     /// Time of the next check of all streams, if there are many.
     round: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    /// Not checked by this node yet.
+    First,
+    /// The same, without partitions, and in the share of another node.
+    OfAnother,
+    Again,
 }
 
 #[derive(Debug)]
@@ -37,23 +51,22 @@ struct Entry {
     /// [`State::connection_version`] of source and target at the last check.
     versions: [Option<u64>; 2],
     due: Instant,
-    /// False until its first check begins.
-    was_checked: bool,
+    turn: Turn,
     looking: bool,
     failing: bool,
     retry: Backoff,
 }
 
 impl Entry {
-    fn place(&self, id: StreamId) -> (bool, Instant, StreamId) {
-        (self.was_checked, self.due, id)
+    fn place(&self, id: StreamId) -> (Turn, Instant, StreamId) {
+        (self.turn, self.due, id)
     }
 }
 
 impl Schedule {
     #[must_use]
-    pub fn new(interval: Duration) -> Self {
-        Self { interval, streams: BTreeMap::new(), queue: BTreeSet::new(), seen: State::default(), round: None }
+    pub fn new(me: Option<NodeId>, interval: Duration) -> Self {
+        Self { me, interval, streams: BTreeMap::new(), queue: BTreeSet::new(), seen: State::default(), round: None }
     }
 
     /// Follows the committed state. Returns the streams that need no more checks, because they are paused or deleted.
@@ -73,8 +86,10 @@ impl Schedule {
         let known = if view.connects_like(&before) { &before.streams } else { &none };
         for Stream { id, spec, .. } in view.streams.changes_since(known).filter_map(|change| change.now.filter(runs)) {
             let versions = [spec.source_route(), spec.target_route()].map(|way| view.connection_version(way));
+            let is_shared = view.streams.len() > MANY && view.partitions_of(*id).next().is_none();
+            let turn = if is_shared && first_to_check(view, *id) != self.me { Turn::OfAnother } else { Turn::First };
             let retry = Backoff::new(FIRST_RETRY, self.interval);
-            let new = Entry { versions, due: now, was_checked: false, looking: false, failing: false, retry };
+            let new = Entry { versions, due: now, turn, looking: false, failing: false, retry };
             let entry = self.streams.entry(*id).or_insert(new);
             if entry.versions != versions {
                 self.queue.remove(&entry.place(*id));
@@ -90,15 +105,18 @@ impl Schedule {
     /// others, because they copy nothing until then.
     pub fn begin(&mut self, now: Instant, room: usize) -> Vec<StreamId> {
         let due = self.queue.iter().take_while(|(_, due, _)| *due <= now);
-        let begun: Vec<StreamId> = due.take(room).map(|(.., id)| *id).collect();
+        let mut begun: Vec<StreamId> = due.take(room).map(|(.., id)| *id).collect();
         let round = self.round.filter(|round| *round > now && self.streams.len() > MANY);
         let next = *self.round.insert(round.unwrap_or(now + self.interval));
-        for id in &begun {
-            let Some(entry) = self.streams.get_mut(id) else { continue };
+        begun.retain(|id| {
+            let Some(entry) = self.streams.get_mut(id) else { return false };
             self.queue.remove(&entry.place(*id));
+            let is_done = entry.turn == Turn::OfAnother && self.seen.partitions_of(*id).next().is_some();
             // A change during the check, or its failure, makes the stream due sooner.
-            (entry.was_checked, entry.looking, entry.due) = (true, true, next);
-        }
+            (entry.turn, entry.looking, entry.due) = (Turn::Again, !is_done, next);
+            self.queue.extend(is_done.then(|| entry.place(*id)));
+            !is_done
+        });
         begun
     }
 
@@ -129,10 +147,15 @@ impl Schedule {
     }
 }
 
+/// The node in whose share a stream is. Hashed, because the ids of streams can have any common factor.
+fn first_to_check(view: &State, stream: StreamId) -> Option<NodeId> {
+    view.nodes.keys().copied().min_by_key(|node| BuildHasherDefault::<DefaultHasher>::new().hash_one((node, stream)))
+}
+
 #[cfg(test)]
 mod tests {
     use causeway_test_support::replica::Replica;
-    use causeway_test_support::two_streams::two_streams;
+    use causeway_test_support::two_streams::{two_streams, with_topics};
 
     use super::*;
 
@@ -143,7 +166,7 @@ mod tests {
         let mut replica = Replica::with_partitions(0);
         let id = replica.stream();
         let start = Instant::now();
-        let mut schedule = Schedule::new(INTERVAL);
+        let mut schedule = Schedule::new(None, INTERVAL);
         assert!(schedule.follow(&replica.state, start).is_empty());
         assert_eq!(schedule.begin(start, 8), [id]);
         assert!(schedule.begin(start, 8).is_empty(), "one look at a time");
@@ -165,7 +188,7 @@ mod tests {
         let (mut whole, start) = (two_streams(), Instant::now());
         whole.streams.values_mut().for_each(|stream| stream.desired = DesiredState::Running);
         let ids: Vec<StreamId> = whole.streams.values().map(|stream| stream.id).collect();
-        let (mut schedule, mut first) = (Schedule::new(INTERVAL), whole.clone());
+        let (mut schedule, mut first) = (Schedule::new(None, INTERVAL), whole.clone());
         first.streams.retain(|_, stream| stream.id == ids[0]);
         schedule.follow(&first, start);
         assert_eq!(schedule.begin(start, 1), [ids[0]]);
@@ -180,7 +203,7 @@ mod tests {
         let replica = Replica::with_partitions(0);
         let id = replica.stream();
         let mut now = Instant::now();
-        let mut schedule = Schedule::new(INTERVAL);
+        let mut schedule = Schedule::new(None, INTERVAL);
         schedule.follow(&replica.state, now);
         let mut pauses = Vec::new();
         for round in 0..7 {
@@ -199,7 +222,7 @@ mod tests {
         let mut replica = Replica::with_partitions(0);
         let id = replica.stream();
         let now = Instant::now();
-        let mut schedule = Schedule::new(INTERVAL);
+        let mut schedule = Schedule::new(None, INTERVAL);
         schedule.follow(&replica.state, now);
         assert_eq!(schedule.begin(now, 1), [id]);
         replica.pause();
@@ -209,5 +232,27 @@ mod tests {
         replica.resume();
         schedule.follow(&replica.state, now);
         assert_eq!(schedule.begin(now, 1), [id]);
+    }
+
+    #[test]
+    fn nodes_divide_new_streams_and_each_does_what_the_others_have_not_done() {
+        let (mut found, now) = (with_topics(200).state, Instant::now());
+        found.streams.retain(|_, stream| stream.link.is_some());
+        let node = Replica::with_partitions(0).state.nodes[&NodeId(1)].clone();
+        found.nodes = [1, 2].map(|id| (NodeId(id), node.clone())).into();
+        let mut new = found.clone();
+        new.partitions.clear();
+        let [(mut one, of_one), (mut other, of_other)] = [1, 2].map(|id| {
+            let mut schedule = Schedule::new(Some(NodeId(id)), INTERVAL);
+            schedule.follow(&new, now);
+            let begun = BTreeSet::from_iter(schedule.begin(now, 64));
+            (schedule, begun)
+        });
+        assert_eq!((&of_one | &of_other).len(), 128);
+        assert_eq!(other.begin(now, 200).len(), 136, "the first node may be down");
+        one.follow(&found, now);
+        let own = one.begin(now, 200).len();
+        assert!(own < 64, "{own}");
+        assert_eq!(one.begin(now + INTERVAL, 200).len(), 136 - own);
     }
 }

@@ -1,12 +1,11 @@
-//! Renders `/metrics` with the functions of `metrics-exporter-prometheus` for single lines. Its recorder would copy and
-//! hash the labels of every series several times for each scrape.
+//! Renders `/metrics`, with the help, types and escaping of `metrics-exporter-prometheus`. Its recorder and its
+//! function for a line would copy each label several times, and a thousand streams have 50,000 lines.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 
-use metrics::{Key, Label};
-use metrics_exporter_prometheus::LabelSet;
-use metrics_exporter_prometheus::formatting::{write_help_line, write_metric_line, write_type_line};
+use metrics_exporter_prometheus::formatting::{sanitize_label_value, write_help_line, write_type_line};
 
 use crate::telemetry::names::Metric;
 use crate::telemetry::series::{Labels, Series};
@@ -21,24 +20,22 @@ pub struct Page<'a> {
 
 impl Series for Page<'_> {
     fn value(&mut self, metric: &Metric, labels: &Labels<'_>, value: f64) {
-        self.line(metric, labels, value);
+        self.line(metric, "", labels, value);
     }
 
     fn count(&mut self, metric: &Metric, labels: &Labels<'_>, value: u64) {
-        self.line(metric, labels, value);
+        self.line(metric, "", labels, value);
     }
 
     fn histogram(&mut self, metric: &Metric, labels: &Labels<'_>, buckets: &[(Option<f64>, u64)], sum: f64) {
-        let labels = self.label_set(labels);
-        let (name, text) = (metric.name, self.text(metric));
         let mut total = 0_u64;
         for (bound, count) in buckets {
             total = total.saturating_add(*count);
             let bound = bound.map_or_else(|| "+Inf".to_owned(), |bound| bound.to_string());
-            write_metric_line(text, name, Some("bucket"), &labels, Some(("le", bound)), total, None);
+            self.line(metric, "_bucket", &[labels, &[("le", bound.as_str())]].concat(), total);
         }
-        write_metric_line::<&str, _>(text, name, Some("sum"), &labels, None, sum, None);
-        write_metric_line::<&str, _>(text, name, Some("count"), &labels, None, total, None);
+        self.line(metric, "_sum", labels, sum);
+        self.line(metric, "_count", labels, total);
     }
 }
 
@@ -48,16 +45,13 @@ impl<'a> Page<'a> {
         Self { node, metrics: BTreeMap::new() }
     }
 
-    fn line(&mut self, metric: &Metric, labels: &Labels<'_>, value: impl Display) {
-        let labels = self.label_set(labels);
-        write_metric_line::<&str, _>(self.text(metric), metric.name, None, &labels, None, value, None);
-    }
-
-    /// The exporter treats two backslashes as one escaped backslash, so each backslash is doubled.
-    fn label_set(&self, labels: &Labels<'_>) -> LabelSet {
-        let labels = [("node", self.node)].into_iter().chain(labels.iter().copied());
-        let labels = labels.map(|(label, text)| Label::new(label, text.replace('\\', r"\\")));
-        LabelSet::from_key_and_global(&Key::from_parts("", labels.collect::<Vec<_>>()), &Default::default())
+    fn line(&mut self, metric: &Metric, suffix: &str, labels: &Labels<'_>, value: impl Display) {
+        let (node, text) = (self.node, self.text(metric));
+        text.extend([metric.name, suffix, "{node=\"", &escaped(node)]);
+        for (label, value) in labels {
+            text.extend(["\",", label, "=\"", &escaped(value)]);
+        }
+        let _infallible = writeln!(text, "\"}} {value}");
     }
 
     fn text(&mut self, metric: &Metric) -> &mut String {
@@ -74,6 +68,14 @@ impl<'a> Page<'a> {
     pub fn render(&self) -> String {
         self.metrics.values().map(String::as_str).collect()
     }
+}
+
+fn escaped(value: &str) -> Cow<'_, str> {
+    if !value.bytes().any(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
+        return value.into();
+    }
+    // The exporter treats two backslashes as one escaped backslash.
+    sanitize_label_value(&value.replace('\\', r"\\")).into()
 }
 
 #[cfg(test)]

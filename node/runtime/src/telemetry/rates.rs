@@ -135,7 +135,10 @@ impl RateHistory {
                 incidents.forget(id);
                 continue;
             };
-            incidents.look(&survey_one(view, board, stream), board);
+            // Each node counts its own incidents.
+            if !board.is_overview() {
+                incidents.look(&survey_one(view, board, stream), board);
+            }
             let (ended, current): (Vec<_>, Vec<_>) =
                 view.partitions_of(id).partition(|(_, partition)| partition.queue.phase.is_over());
             let history = streams.entry(id).or_default();
@@ -143,15 +146,18 @@ impl RateHistory {
         }
         for (id, stream) in streams {
             let ends_point = !self.omits_points && !stream.is_within_point(now);
-            if !ends_point && !changed.conditions.contains(id) && !changed.counters.contains(id) {
-                stream.is_passed_over = true;
+            let has_changed = changed.conditions.contains(id) || changed.counters.contains(id);
+            stream.is_passed_over |= !has_changed;
+            if !ends_point && !has_changed {
                 remember(&mut stream.recent, now, flow(&stream.totals));
                 continue;
             }
-            stream.fill_in();
             let reading = board.read();
             let running = reading.of(*id);
-            running.iter().for_each(|(id, figures)| stream.add(id, figures, now));
+            if has_changed {
+                stream.fill_in();
+                running.iter().for_each(|(id, figures)| stream.add(id, figures, now));
+            }
             let current = running.iter().filter(|(id, _)| !stream.ended.contains(id));
             let figures: Vec<&PartitionFigures> = current.map(|(_, figures)| &**figures).collect();
             let is_whole = figures.len() >= stream.current;
@@ -343,6 +349,7 @@ fn remember(recent: &mut VecDeque<(Timestamp, Flow)>, now: Timestamp, totals: Fl
     if recent.len() > RATE_SAMPLES {
         recent.pop_front();
     }
+    recent.reserve_exact((RATE_SAMPLES + 1).saturating_sub(recent.len()));
     recent.push_back((now, totals));
 }
 

@@ -139,7 +139,7 @@ pub(super) const KEYS: &[Key] = &[
         100,
         100_000,
         "Administrative requests that this node sends to one broker; further ones wait. What is not used is saved for \
-         30 seconds. Pulls, sends and the offsets of groups never wait.",
+         30 seconds. Pulls and sends never wait; of the offsets of groups, only the checks before a write do.",
     ),
     integer(
         "verification.messages_per_second",

@@ -7,7 +7,7 @@ use causeway_tests::brokers::{Access, Cluster, ClusterSettings, Version};
 use causeway_tests::estate::{Estate, QUEUES, StubBroker, create_topics};
 use causeway_tests::link::LINK;
 use causeway_tests::measure::page::rounded;
-use causeway_tests::members::Members;
+use causeway_tests::members::{Members, succeeded};
 use causeway_tests::scenario::node::NodeSettings;
 
 use super::Options;
@@ -84,7 +84,7 @@ pub(super) fn measure(Size { topics, is_stubbed }: Size, options: &Options) -> F
     run.steady(options);
     run.ask();
     run.kill_a_node();
-    // Two cores cannot carry the largest estate in both directions.
+    // Two nodes on two cores do not get the largest estate running in both directions.
     if !is_stubbed {
         run.switch();
     }
@@ -103,12 +103,14 @@ impl Run {
     }
 
     fn create(&mut self) {
-        let began = Instant::now();
+        let (began, before) = (Instant::now(), self.cpu_seconds().0.iter().sum::<f64>());
         self.command("link create dr --from source --to target");
         self.estate.wait_copied(&self.target, 0);
         self.note("creation: every queue is copied", began.elapsed().as_secs_f64(), "s");
         self.estate.wait_consumed(&self.target, 0);
         self.note("creation: every group has its offsets", began.elapsed().as_secs_f64(), "s");
+        let used = self.cpu_seconds().0.iter().sum::<f64>() - before;
+        self.note("creation: all nodes", used, "CPU-seconds");
     }
 
     fn steady(&mut self, &Options { rate, seconds, .. }: &Options) {
@@ -139,9 +141,9 @@ impl Run {
     }
 
     fn ask(&mut self) {
-        self.time("`link readiness`", |run| run.command("link readiness dr"));
-        self.time("`link show`", |run| run.command("link show dr"));
-        self.time("scrape", |run| _ = run.members.any().get("/metrics"));
+        self.median_time("`link readiness`", |run| run.command("link readiness dr"));
+        self.median_time("`link show`", |run| run.command("link show dr"));
+        self.median_time("scrape", |run| _ = run.members.any().get("/metrics"));
     }
 
     /// The others take over; a single node is started again.
@@ -183,12 +185,7 @@ impl Run {
     }
 
     fn command(&self, line: &str) {
-        let output = self.members.any().command(&Vec::from_iter(line.split(' ')));
-        assert!(
-            output.status.success(),
-            "{line}: {}",
-            String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
-        );
+        succeeded(&self.members.any().command(&Vec::from_iter(line.split(' '))));
     }
 
     /// Requests of all nodes to brokers and name servers. The first scrape also starts the checks of readiness.
@@ -229,6 +226,16 @@ impl Run {
         let began = Instant::now();
         work(self);
         self.note(name, began.elapsed().as_secs_f64(), "s");
+    }
+
+    fn median_time(&mut self, name: &str, work: impl Fn(&Self)) {
+        let mut times = [(); 5].map(|()| {
+            let began = Instant::now();
+            work(self);
+            began.elapsed()
+        });
+        times.sort();
+        self.note(name, times[2].as_secs_f64(), "s");
     }
 
     fn note(&mut self, name: &str, value: f64, unit: &str) {

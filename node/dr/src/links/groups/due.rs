@@ -1,4 +1,4 @@
-//! Decides which groups a comparison looks at.
+//! Decides which groups a comparison looks at. Offsets and copies count only in the queues that this node compares.
 //!
 //! | change since the last comparison | groups |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | none, but the group pops, or its offsets were not yet as wanted | that group |
 //! | the link, the masters, the brokers that answer; a source offset is gone; or a minute has passed | all |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,9 +33,11 @@ pub(in crate::links) struct DueGroups {
     /// As at the last comparison of all groups, and its time.
     setting: Option<(Setting, Instant)>,
     /// Brokers of the source and of the target that are read.
-    brokers: [BTreeSet<String>; 2],
+    pub(super) brokers: [BTreeSet<String>; 2],
     /// Those that did not answer the last time.
     missing: [Vec<String>; 2],
+    /// Digests of the queues of the source and of the target that are compared.
+    pub(super) queues: [HashSet<u64>; 2],
     /// True if several source queues are copied into one.
     shares_queues: bool,
 }
@@ -58,8 +60,13 @@ impl DueGroups {
         }
     }
 
-    /// Takes the changes of the committed state. Returns the brokers to read.
-    pub(super) fn follow(&mut self, ends: &Ends, scope: &Scope<'_>, source: &OffsetTables) -> [BTreeSet<String>; 2] {
+    /// Takes the changes of the committed state. Returns all queues if all groups are due.
+    pub(super) fn follow<'a>(
+        &mut self,
+        ends: &Ends,
+        scope: &'a Scope<'_>,
+        source: &OffsetTables,
+    ) -> Option<Queues<'a>> {
         let Scope { view, link, way, .. } = *scope;
         let before = std::mem::replace(&mut self.seen, view.clone());
         let setting = Setting {
@@ -75,15 +82,16 @@ impl DueGroups {
         if is_outdated || self.setting.as_ref().is_none_or(|(known, at)| *known != setting || at.elapsed() >= ALL_EVERY)
         {
             (self.groups, self.setting) = (None, Some((setting, Instant::now())));
-            (self.brokers, self.shares_queues) = Default::default();
-            self.include(&Queues::new(ends, scope, |_| true));
-            return self.brokers.clone();
+            (self.brokers, self.queues, self.shares_queues) = Default::default();
+            let all = Queues::new(ends, scope, |_| true);
+            self.include(&all);
+            return Some(all);
         }
         let topic_of = |stream| {
             let spec = &view.stream_by_id(stream)?.spec;
             [&spec.source, &spec.target].into_iter().find(|end| end.instance == *way.0).map(|end| end.topic.as_str())
         };
-        let topics: BTreeSet<&str> = view.streams_changed_since(&before).into_iter().filter_map(topic_of).collect();
+        let topics: HashSet<&str> = view.streams_changed_since(&before).into_iter().filter_map(topic_of).collect();
         if !topics.is_empty() {
             self.include(&Queues::new(ends, scope, |topic| topics.contains(topic)));
         }
@@ -95,6 +103,12 @@ impl DueGroups {
             let Some(topic) = topic_of(change.key.stream) else { continue };
             let first_new = appended_from(was, now).filter(|_| !self.shares_queues && !link.copies_both_ways());
             let place = TopicQueue { topic: topic.to_owned(), queue: now.source(change.key).queue_id() };
+            // A partition that copies back has its target at this end.
+            let back = || TopicQueue { queue: now.target.clone(), ..place.clone() };
+            let [compared, _] = &self.queues;
+            if !compared.contains(&place.digest()) && !compared.contains(&back().digest()) {
+                continue;
+            }
             let has_new = |group: &&String| {
                 first_new.is_none()
                     || source.groups.get(*group).and_then(|offsets| offsets.get(&place).copied()) > first_new
@@ -104,11 +118,14 @@ impl DueGroups {
         self.add(topics.iter().flat_map(|topic| source.readers(topic)).filter_map(|full| ends.source_names.own(full)));
         let homes = before.link_by_id(link.id).into_iter().flat_map(|known| link.homes.changes_since(&known.homes));
         self.add(homes.map(|change| change.key.group.clone()));
-        self.brokers.clone()
+        None
     }
 
     fn include(&mut self, queues: &Queues<'_>) {
-        self.brokers.iter_mut().zip(queues.brokers()).for_each(|(brokers, more)| brokers.extend(more));
+        for ((brokers, digests), places) in self.brokers.iter_mut().zip(&mut self.queues).zip(queues.places()) {
+            brokers.extend(places.iter().map(|place| place.queue.broker.clone()));
+            digests.extend(places.into_iter().map(TopicQueue::digest));
+        }
         self.shares_queues |= queues.are_shared();
     }
 
@@ -129,6 +146,7 @@ fn appended_from(before: &Partition, now: &Partition) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use causeway_core::checkpoint::{Checkpoint, LastCopy};
+    use causeway_core::ids::NodeId;
     use causeway_rocketmq::stub::{Stub, StubOptions};
     use causeway_rocketmq::{Client, ClientSettings};
     use causeway_runtime::group_names::GroupNames;
@@ -138,6 +156,8 @@ mod tests {
     use super::*;
     use crate::links::groups::{Compared, look_again};
     use crate::links::offset_translator::OffsetTranslator;
+
+    const OTHER: NodeId = NodeId(9);
 
     fn copied(last: i64) -> Option<Checkpoint> {
         Some(Checkpoint {
@@ -178,7 +198,7 @@ mod tests {
                     view,
                     link,
                     way: (&link.spec.source, &link.spec.target),
-                    includes: &|_| true,
+                    includes: &|partition| partition.owner != Some(OTHER),
                     group: None,
                     left_out,
                 };
@@ -193,8 +213,22 @@ mod tests {
             commit(&ends.source, 3, 7).await;
             commit(&ends.target, 8, 1).await;
             assert_eq!(compare(&view).await, ["g3=5", "g8=5"]);
+
+            // What happens in the queue of another node is found as soon as this one takes it over.
+            let mut others = view.clone();
+            others.links.get_mut(&name("dr")).unwrap().version += 1;
+            view.links.clone_from(&others.links);
+            let (moved, _) = view.partitions_of(view.streams[&name("dr.t4")].id).next().unwrap();
+            others.partitions.get_mut(moved).unwrap().owner = Some(OTHER);
+            assert_eq!(compare(&others).await.len(), topics - 1);
+            commit(&ends.source, 4, 7).await;
+            assert!(compare(&others).await.is_empty());
+            assert_eq!(compare(&view).await, ["g4=5"]);
+            commit(&ends.target, 4, 1).await;
+            assert_eq!(compare(&view).await, ["g4=5"]);
+
             view.partitions.values_mut().for_each(|partition| partition.checkpoint = copied(6));
-            assert_eq!(compare(&view).await, ["g3=7"]);
+            assert_eq!(compare(&view).await, ["g3=7", "g4=7"]);
         }
     }
 }

@@ -27,10 +27,10 @@ pub(super) struct Queues<'a> {
 impl<'a> Queues<'a> {
     /// `has_topic` selects topics by their names at the source.
     pub(super) fn new(ends: &Ends, scope: &'a Scope<'_>, has_topic: impl Fn(&str) -> bool) -> Self {
-        let (mut parts, retired) = scope.parts(&ends.source_brokers, &has_topic);
         let streams_back = scope.view.streams_from(&scope.link.spec.name, scope.way.1);
         let streams_back = streams_back.filter(|stream| has_topic(&stream.spec.target.topic));
         let ways_back = ways_back(scope.view, streams_back, &ends.target_brokers);
+        let (mut parts, retired) = scope.parts(&ends.source_brokers, &has_topic, &ways_back);
         for (place, _) in ways_back.iter().filter(|(_, back)| (scope.includes)(back.partition)) {
             parts.entry(place.clone()).or_default();
         }
@@ -44,10 +44,9 @@ impl<'a> Queues<'a> {
         Self { parts, retired, ways_back, by_source }
     }
 
-    /// Brokers of the source and of the target.
-    pub(super) fn brokers(&self) -> [BTreeSet<String>; 2] {
-        let of = |place: &TopicQueue| place.queue.broker.clone();
-        [self.by_source.keys().map(of).collect(), self.parts.keys().map(of).collect()]
+    /// Queues of the source and of the target.
+    pub(super) fn places(&self) -> [Vec<&TopicQueue>; 2] {
+        [self.by_source.keys().collect(), self.parts.keys().collect()]
     }
 
     /// Leaves out the queues that need one of these brokers.
@@ -132,11 +131,12 @@ fn sources<'b>(parts: &'b [Part<'_>], back: Option<&'b WayBack<'_>>) -> impl Ite
 
 impl Scope<'_> {
     /// Partitions by the target queue that they are copied into, and the retired ones. `masters` are the brokers of the
-    /// source.
+    /// source. Leaves out queues that no included partition copies into or from.
     fn parts(
         &self,
         masters: &[Arc<str>],
         has_topic: impl Fn(&str) -> bool,
+        ways_back: &WaysBack<'_>,
     ) -> (BTreeMap<TopicQueue, Vec<Part<'_>>>, BTreeMap<TopicQueue, Retired>) {
         let mut retired: BTreeMap<TopicQueue, Retired> = BTreeMap::new();
         let mut parts: BTreeMap<TopicQueue, Vec<Part<'_>>> = BTreeMap::new();
@@ -149,8 +149,16 @@ impl Scope<'_> {
             let topic = stream.link.as_ref().map_or(source.as_str(), |member| member.topic.as_str());
             // A queue that ended before anything was copied keeps no group back.
             let is_used = |partition: &Partition| partition.checkpoint.is_some() || !partition.queue.phase.is_over();
-            for (id, partition) in self.view.partitions_of(stream.id).filter(|(_, partition)| is_used(partition)) {
+            let used = Vec::from_iter(self.view.partitions_of(stream.id).filter(|(_, partition)| is_used(partition)));
+            let included = used.iter().filter(|(_, partition)| (self.includes)(partition));
+            let included: BTreeSet<_> = included.map(|(_, partition)| &partition.target).collect();
+            for (id, partition) in used {
                 let place = TopicQueue { topic: target.clone(), queue: partition.target.clone() };
+                if !included.contains(&place.queue)
+                    && !ways_back.get(&place).is_some_and(|back| (self.includes)(back.partition))
+                {
+                    continue;
+                }
                 if can_be_consumed(id, partition, masters) {
                     let source = TopicQueue { topic: source.clone(), queue: partition.source(id).queue_id() };
                     parts.entry(place).or_insert_with(|| Vec::with_capacity(1)).push(Part {

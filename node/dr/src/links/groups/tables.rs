@@ -1,7 +1,8 @@
 //! The offsets of all groups of an instance, kept up to date by differences.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use causeway_core::name::Name;
 use causeway_core::topic::QueueId;
@@ -23,7 +24,8 @@ pub(super) struct OffsetTables {
     pub(super) groups: BTreeMap<String, Offsets>,
     /// Groups by topic.
     readers: BTreeMap<String, BTreeSet<String>>,
-    changed: BTreeSet<String>,
+    /// Each with the [`digest`] of its queue.
+    changed: Vec<(String, u64)>,
     /// Set when an offset is gone.
     pub(super) has_removed: bool,
     tables: BTreeMap<String, OffsetTable>,
@@ -76,10 +78,11 @@ impl OffsetTables {
             self.remove(group, place(topic, queue));
         }
         for CommittedOffset { group, topic, queue, offset } in written {
+            let digest = digest(&topic, broker, queue);
             if self.groups.entry(group.clone()).or_default().insert(place(topic.clone(), queue), offset).is_none() {
                 self.readers.entry(topic).or_default().insert(group.clone());
             }
-            self.changed.insert(group);
+            self.changed.push((group, digest));
         }
     }
 
@@ -87,6 +90,7 @@ impl OffsetTables {
         let Some(offsets) = self.groups.get_mut(&group) else { return };
         offsets.remove(&place);
         self.has_removed = true;
+        self.changed.push((group.clone(), place.digest()));
         if !has_topic(offsets, &place.topic)
             && let Entry::Occupied(mut readers) = self.readers.entry(place.topic)
         {
@@ -98,7 +102,6 @@ impl OffsetTables {
         if offsets.is_empty() {
             self.groups.remove(&group);
         }
-        self.changed.insert(group);
     }
 
     /// Groups with an offset in a topic.
@@ -106,13 +109,25 @@ impl OffsetTables {
         self.readers.get(topic).into_iter().flatten()
     }
 
-    /// Groups whose offsets have changed since the last call.
-    pub(super) fn take_changed(&mut self) -> BTreeSet<String> {
-        std::mem::take(&mut self.changed)
+    /// Groups whose offsets in one of these queues have changed since the last call.
+    pub(super) fn take_changed(&mut self, queues: &HashSet<u64>) -> BTreeSet<String> {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        changed.filter(|(_, queue)| queues.contains(queue)).map(|(group, _)| group).collect()
     }
 }
 
 pub(super) fn has_topic(offsets: &Offsets, topic: &str) -> bool {
     let first = TopicQueue { topic: topic.to_owned(), queue: QueueId { broker: String::new(), queue: 0 } };
     offsets.range(first..).next().is_some_and(|(known, _)| known.topic == topic)
+}
+
+/// Stands for a queue in large sets. Two queues with the same digest only cause a needless comparison.
+fn digest(topic: &str, broker: &str, queue: u32) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((topic, broker, queue))
+}
+
+impl TopicQueue {
+    pub(super) fn digest(&self) -> u64 {
+        digest(&self.topic, &self.queue.broker, self.queue.queue)
+    }
 }

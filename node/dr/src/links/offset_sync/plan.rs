@@ -1,10 +1,9 @@
 //! Computes how far a group can move at the target, or why it stays.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::state::State;
-use causeway_core::stream::StreamSpec;
 use causeway_core::topic::Endpoint;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
@@ -112,7 +111,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         };
         let known = match known {
             Some(known) => known,
-            None if !self.is_copied_back(place) => *clear,
+            None if !self.is_copied_back(standing) => *clear,
             None => {
                 let topic = &place.topic;
                 let why =
@@ -133,46 +132,27 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         OffsetMap::advance(&consumed, &queue, Reach { from: known, to: *wanted, clear: *clear, row, passed }).await
     }
 
-    fn is_copied_back(&self, place: &TopicQueue) -> bool {
-        let topics = self.copied_back.get_or_init(|| {
-            let (readers, streams) = (Readers::of(self.view), self.view.streams_from(&self.link.spec.name, self.way.0));
-            let back = streams.map(|stream| &stream.spec).filter(|spec| readers.copy(&spec.target, &spec.source));
-            back.map(|spec| spec.target.topic.as_str()).collect()
-        });
-        topics.contains(place.topic.as_str())
+    fn is_copied_back(&self, standing: &TargetOffsets) -> bool {
+        let stream = standing.consumed.first().and_then(|(id, _)| self.view.stream_by_id(id.stream));
+        // A queue that nothing is copied into is compared only because it is copied back.
+        stream.is_none_or(|stream| is_copied(self.view, &stream.spec.target, &stream.spec.source))
     }
 }
 
-/// All streams, by the name of their source topic.
-struct Readers<'a> {
-    view: &'a State,
-    streams: BTreeMap<&'a str, Vec<&'a StreamSpec>>,
-}
-
-impl<'a> Readers<'a> {
-    fn of(view: &'a State) -> Self {
-        let mut streams: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for stream in view.streams.values() {
-            streams.entry(&stream.spec.source.topic).or_default().push(&stream.spec);
-        }
-        Self { view, streams }
-    }
-
-    /// True if streams copy one topic into another, directly or through further topics.
-    fn copy(&self, from: &Endpoint, to: &Endpoint) -> bool {
-        let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
-        while let Some(end) = next.pop() {
-            let instances = aliases(self.view, &end.instance);
-            let is_same = |other: &Endpoint| other.topic == end.topic && instances.contains(&other.instance);
-            if is_same(to) {
+/// True if streams copy one topic into another, directly or through further topics.
+fn is_copied(view: &State, from: &Endpoint, to: &Endpoint) -> bool {
+    let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
+    while let Some(end) = next.pop() {
+        for instance in aliases(view, &end.instance) {
+            let alias = Endpoint { instance: instance.clone(), topic: end.topic.clone() };
+            if alias == *to {
                 return true;
             }
-            let readers =
-                self.streams.get(end.topic.as_str()).into_iter().flatten().filter(|spec| is_same(&spec.source));
-            next.extend(readers.map(|spec| &spec.target).filter(|target| seen.insert(*target)));
+            let targets = view.streams_reading(&alias).into_iter().map(|stream| &stream.spec.target);
+            next.extend(targets.filter(|target| seen.insert(*target)));
         }
-        false
     }
+    false
 }
 
 #[cfg(test)]
@@ -193,7 +173,7 @@ mod tests {
                 let spec = &mut view.streams.get_mut(&name(stream)).unwrap().spec;
                 (spec.source, spec.target) = (end(source), end(target));
             }
-            Readers::of(&view).copy(&end("hohhot/refunds"), &end("qingdao/refunds"))
+            is_copied(&view, &end("hohhot/refunds"), &end("qingdao/refunds"))
         };
         assert!(!is_copied_back(&[]));
         assert!(is_copied_back(&[("hohhot/refunds", "qingdao/refunds")]));
