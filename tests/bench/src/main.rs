@@ -23,6 +23,10 @@ mod takeover;
 mod traces;
 mod versions;
 
+/// That of a node, for the minimum and the stub brokers.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() {
     command::main();
 }
