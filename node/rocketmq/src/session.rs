@@ -269,6 +269,12 @@ impl Session {
             }
             match step {
                 Poll::Ready(Ok(_)) => return Poll::Ready(Ok(())),
+                Poll::Pending if progress.sent == 0 => {
+                    // Nothing has left, so the connection outlives this request if it is abandoned now.
+                    writer.partial_frame = false;
+                    stage.store(QUEUED, Ordering::Relaxed);
+                    return self.stall(context);
+                }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(socket_error(self.pending.address(), &error))),
                 Poll::Pending => return self.stall(context),
             }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use causeway_rocketmq::stub::Fault;
 use causeway_rocketmq::wire::code::request::{PULL_MESSAGE, SEND_MESSAGE_V2};
 use causeway_rocketmq::{Budget, Client, ClientSettings, PullRequest, SendOutcome};
-use tokio::task::JoinSet;
+use futures::FutureExt as _;
+use tokio::task::coop::consume_budget;
+use tokio::task::{JoinSet, yield_now};
 use tokio::time::timeout;
 
 use crate::{LONG_TIMEOUT, SHORT_TIMEOUT, bodies, from, pair, queue, settings, single, until};
@@ -54,4 +56,23 @@ async fn a_spent_budget_holds_back_only_administrative_requests() {
     assert!(matches!(client.send(&queue(0), single("a")).await, SendOutcome::Stored { .. }));
     assert_eq!(bodies(&client.pull(&queue(0), &from(0)).await.unwrap()), ["a"]);
     assert_eq!((client.set_group_offset(&queue(0), "g", 1).await, waited()), (Ok(()), before));
+}
+
+#[tokio::test]
+async fn a_request_that_is_given_up_before_its_first_byte_leaves_the_connection_to_the_others() {
+    let (stub, client) = pair().await;
+    let (held, other) = (PullRequest { wait: LONG_TIMEOUT * 4, ..from(0) }, client.clone());
+    let pull = tokio::spawn(async move { other.pull(&queue(0), &held).await });
+    until(|| stub.requests(PULL_MESSAGE) == 1).await;
+    // Tokio suspends a task after 128 operations. So each wait of the request is its last one once.
+    for used in 0..128 {
+        yield_now().await;
+        for _ in 0..used {
+            consume_budget().await;
+        }
+        assert!(client.maximum_offset(&queue(0)).now_or_never().is_none());
+    }
+    assert!(matches!(client.send(&queue(0), single("a")).await, SendOutcome::Stored { .. }));
+    assert_eq!(bodies(&pull.await.unwrap().unwrap()), ["a"]);
+    assert_eq!(stub.requests(PULL_MESSAGE), 1);
 }
