@@ -118,6 +118,17 @@ fn a_switchover_shows_its_progress_without_batches_and_reads_the_ends_of_queues_
 }
 
 #[test]
+fn offsets_follow_although_the_brokers_take_longer_than_a_turn_to_tell_them() {
+    let (pair, mut estate) = Pair::linked((2, 2));
+    for broker in [&pair.source.stub, &pair.target.stub] {
+        (0..1_000).for_each(|_| broker.fault(request::GET_ALL_CONSUMER_OFFSET, Fault::Delay(Duration::from_secs(3))));
+    }
+    estate.send(estate.queues(), None);
+    estate.consume_from(0);
+    estate.wait_consumed(&pair.target.stub.address(), 0);
+}
+
+#[test]
 fn a_link_above_the_limit_is_refused() {
     let pair = Pair::start();
     (0..201).for_each(|number| pair.source.stub.store().create_topic(&topic(number), 1_000));

@@ -214,7 +214,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             memory.turns.waiting.clear();
             return Ok(None);
         }
-        let (ends, began) = (Ends::connect(&self.keeping.instances, self.way).await?, Instant::now());
+        let ends = Ends::connect(&self.keeping.instances, self.way).await?;
         let left_out = &memory.of_streams.left_out(&ends, self.view, link, self.way.0).await;
         let scope = Scope { view: self.view, link, way: self.way, includes: &includes, group: None, left_out };
         let comparison =
@@ -274,7 +274,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             replaceable.remove(&ends.target_names.full(&place.group));
         }
         let mut creation = GroupCreation::new(&ends, &link.spec.name, target, replaceable);
-        let mut due = due.into_iter().peekable();
+        // From here on, because slow brokers can take a whole turn to tell their offsets.
+        let (mut due, began) = (due.into_iter().peekable(), Instant::now());
         while due.peek().is_some() && began.elapsed() < TURN {
             let batch: Vec<_> = due.by_ref().take(BATCH).collect();
             let groups: Vec<&str> = batch.iter().map(|(group, _)| *group).collect();

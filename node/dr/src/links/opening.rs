@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use crate::links::proof::brokers::{probe_topic, refusal};
 use crate::links::routes::{Routes, Table, Tables, read_table};
 use crate::links::scope::{all_topics_at, brokers_at, topics_at};
-use crate::links::switchover_driver::SwitchoverDriver;
+use crate::links::switchover_driver::{SwitchoverDriver, within_step};
 use crate::links::{CONCURRENCY, client_with_masters};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
@@ -128,9 +128,10 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                 Err(why) => obstacle = obstacle.or(Some(format!("the topics of {at} are not all changed: {why}"))),
             }
         }
-        let mut routes = Routes::read(&client, &topics).await;
+        let read_routes = || within_step(self.proposer.watch(), link, Routes::read(&client, &topics));
+        let mut routes = read_routes().await?;
         if change.repair(&routes, &tables).await {
-            routes = Routes::read(&client, &topics).await;
+            routes = read_routes().await?;
         }
         let mut is_usable = false;
         if writable {

@@ -3,7 +3,8 @@
 //! A recall handle names a broker and no instance. If both have a broker of that name, the producer may ask the wrong
 //! one, which reports success all the same. Repeating a recall is harmless, so positions are only kept in memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +17,15 @@ use causeway_rocketmq::{Client, Error, Recall};
 use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::StreamExt as _;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::links::rounds;
 use crate::links::scope::{all_topics_at, brokers_at};
 
 const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Interval at which the brokers of a link are listed, which goes through all its partitions.
+const LISTING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Concurrency: links, and brokers of each.
 const CONCURRENCY: usize = 16;
@@ -38,8 +43,12 @@ struct Cursor {
     has_failed: bool,
 }
 
-/// By instance and broker.
-type Cursors = BTreeMap<(Name, String), Cursor>;
+#[derive(Debug, Default)]
+struct Cursors {
+    /// By instance and broker.
+    all: BTreeMap<(Name, String), Cursor>,
+    listed_at: Option<Instant>,
+}
 
 /// Repeats recalls until the node stops. The owner of a link's first partition does it for the link.
 pub async fn repeat(view: watch::Receiver<Arc<State>>, me: NodeId, instances: Arc<ClientPool>) {
@@ -59,17 +68,21 @@ pub async fn repeat(view: watch::Receiver<Arc<State>>, me: NodeId, instances: Ar
 async fn round(view: Arc<State>, instances: &Arc<ClientPool>, link: LinkId, mut cursors: Cursors) -> Cursors {
     let Some(link) = view.link_by_id(link) else { return cursors };
     let (source, target) = (&link.spec.source, &link.spec.target);
-    let topics = &(&all_topics_at(&view, link, source) & &all_topics_at(&view, link, target));
-    for broker in &brokers_at(&view, link, source) & &brokers_at(&view, link, target) {
-        for instance in [source, target] {
-            cursors.entry((instance.clone(), broker.to_owned())).or_default();
+    let topics = LazyCell::new(|| &all_topics_at(&view, link, source) & &all_topics_at(&view, link, target));
+    let has_topic = &|topic: &str| topics.contains(topic);
+    if cursors.listed_at.is_none_or(|at| at.elapsed() >= LISTING_INTERVAL) {
+        cursors.listed_at = Some(Instant::now());
+        for broker in &brokers_at(&view, link, source) & &brokers_at(&view, link, target) {
+            for instance in [source, target] {
+                cursors.all.entry((instance.clone(), broker.to_owned())).or_default();
+            }
         }
     }
-    let visits = futures::stream::iter(&mut cursors);
+    let visits = futures::stream::iter(&mut cursors.all);
     let visits = visits.for_each_concurrent(CONCURRENCY, |((instance, broker), cursor)| async move {
         let Ok(from) = instances.connect(instance, Purpose::Lookup).await else { return };
         let Ok(to) = instances.connect(link.other_instance(instance), Purpose::Lookup).await else { return };
-        let result = cursor.advance(from.administration(), &to, broker, topics).await;
+        let result = cursor.advance(from.administration(), &to, broker, has_topic).await;
         if let (false, Err(error)) = (std::mem::replace(&mut cursor.has_failed, result.is_err()), result) {
             tracing::warn!(
                 link = %link.spec.name, %instance, broker, %error,
@@ -87,7 +100,7 @@ impl Cursor {
         from: &Client,
         to: &Client,
         broker: &str,
-        topics: &BTreeSet<String>,
+        has_topic: impl Fn(&str) -> bool,
     ) -> Result<(), Error> {
         let (queue, now) = (Recall::queue(broker), || clock::now().0);
         // By name, because a broker without timers has no route for them.
@@ -101,7 +114,7 @@ impl Cursor {
         let next = self.next.insert(next);
         for _ in 0..MAXIMUM_READS {
             let read = from.recalls(broker, *next).await?;
-            for recall in read.found.iter().filter(|recall| topics.contains(&recall.topic) && recall.due_ms > now()) {
+            for recall in read.found.iter().filter(|recall| has_topic(&recall.topic) && recall.due_ms > now()) {
                 to.recall(broker, recall).await?;
             }
             *next = read.next_offset;

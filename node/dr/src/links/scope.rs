@@ -33,5 +33,8 @@ pub fn brokers_at<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet
     let targets = view.selected_streams_from(link, other).flat_map(|stream| view.partitions_of(stream.id));
     let sources = sources.filter(|(_, partition)| !partition.queue.phase.is_over());
     let sources = sources.map(|(id, partition)| partition.source_broker(id));
-    sources.chain(targets.map(|(_, partition)| partition.target.broker.as_str())).collect()
+    // `collect` would sort the names of all partitions first.
+    let mut brokers = BTreeSet::new();
+    brokers.extend(sources.chain(targets.map(|(_, partition)| partition.target.broker.as_str())));
+    brokers
 }

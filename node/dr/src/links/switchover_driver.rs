@@ -20,6 +20,7 @@ use causeway_runtime::connections::ClientPool;
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::links::client_with_masters;
@@ -72,7 +73,7 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
                 busy.remove(&link.id);
                 memories.insert(link.id, memory);
                 // Nobody can send between two steps, so the next one begins at once.
-                if driver.proposer.view().link_by_id(link.id).is_some_and(|now| step_of(now) != step_of(&link)) {
+                if is_step_over(&driver.proposer.view(), &link) {
                     ticks.reset_immediately();
                 }
             }
@@ -98,6 +99,24 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
 /// Current step of a link's operation, and its start.
 fn step_of(link: &Link) -> Option<(OperationStep, Timestamp)> {
     link.operation.as_ref().map(|operation| (operation.step, operation.since))
+}
+
+fn is_step_over(view: &State, link: &Link) -> bool {
+    view.link_by_id(link.id).and_then(step_of) != step_of(link)
+}
+
+/// Gives up a check when its step is over, so that an abort or a failover need not wait for it. Not for changes of
+/// topics or users: a broker could execute an abandoned one after those of the next step.
+pub(super) async fn within_step<T>(
+    mut view: watch::Receiver<Arc<State>>,
+    link: &Link,
+    check: impl Future<Output = T>,
+) -> Result<T, String> {
+    tokio::select! {
+        biased;
+        _ = view.wait_for(|view| is_step_over(view, link)) => Err("another node goes on with it".to_owned()),
+        checked = check => Ok(checked),
+    }
 }
 
 /// Node that drives a link's operation; `None` if there is no operation.
@@ -136,7 +155,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     // Repeated, because a broker that was offline has to be closed as well.
                     self.close(view, link, from).await?;
                     self.set_fence(view, link, from, true).await?;
-                    drain(&self.instances, view, link, operation, from, &mut memory.arrivals).await?;
+                    let drained = drain(&self.instances, view, link, operation, from, &mut memory.arrivals);
+                    within_step(self.proposer.watch(), link, drained).await??;
                     // The next step cannot be aborted.
                     self.expect_proven(view, link, &operation.to).await
                 }
@@ -152,7 +172,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let limit = STEP_TIMEOUT.saturating_add(TOPIC_TIMEOUT.saturating_mul(topics));
         let waits_for = timeout(limit, step).await.unwrap_or_else(|_| late()).err();
         let waits_for: Option<String> = waits_for.map(|why| why.chars().take(MAXIMUM_WAIT_TEXT).collect());
-        if waits_for.is_some() && waits_for == operation.waits_for {
+        if is_step_over(&self.proposer.view(), link) || (waits_for.is_some() && waits_for == operation.waits_for) {
             return memory;
         }
         let (name, kind, at) = (&link.spec.name, operation.kind, operation.step);
@@ -189,7 +209,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
 
     /// Succeeds if applications could work at an instance.
     async fn expect_proven(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
-        let proof = prove(&self.instances, view, link, at).await.map_err(|failure| failure.why)?;
+        let proof = within_step(self.proposer.watch(), link, prove(&self.instances, view, link, at)).await?;
+        let proof = proof.map_err(|failure| failure.why)?;
         proof.obstacles().into_iter().next().map_or(Ok(()), |why| Err(format!("{at} could not take over: {why}")))
     }
 
@@ -205,5 +226,42 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         // Waits for these brokers, because nobody would remove their entries after the operation.
         let away = brokers_at(view, link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
         away.map_or(Ok(()), |name| Err(format!("broker {name} of {at} is away: it keeps users out until it is back")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::replica::{Replica, name};
+    use causeway_test_support::two_streams::with_a_link;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_outlasts_other_changes_and_ends_with_its_step() {
+        let mut replica = Replica::default();
+        (replica.state, replica.index) = (with_a_link(), 100);
+        let mut fail_over = || {
+            let (link, kind) = (name("dr"), OperationKind::Failover);
+            let to = replica.state.links[&link].standby().clone();
+            replica.apply(Command::BeginOperation {
+                link,
+                kind,
+                to,
+                route_seconds: 0,
+                lost_seconds: None,
+                fenced: BTreeSet::new(),
+            });
+            Arc::new(replica.state.clone())
+        };
+        let (view, began) = (watch::Sender::new(Arc::new(with_a_link())), Instant::now());
+        let link = view.borrow().links[&name("dr")].clone();
+        let changes = async {
+            view.send_modify(|_| {});
+            sleep(INTERVAL).await;
+            view.send_replace(fail_over());
+        };
+        let (checked, ()) = tokio::join!(within_step(view.subscribe(), &link, sleep(STEP_TIMEOUT)), changes);
+        assert_eq!((checked.is_err(), began.elapsed()), (true, INTERVAL));
     }
 }
