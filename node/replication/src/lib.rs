@@ -80,6 +80,7 @@ pub use crate::progress::{ProgressCell, ProgressSignals};
 pub use crate::read::budget::ReadAheadBudget;
 use crate::read::cold_reads::ThrottledSource;
 pub use crate::read::cold_reads::{ColdReadQuota, HistoryReads, HistorySettings};
+pub use crate::retry::Retries;
 pub use crate::settings::ReplicateSettings;
 pub use crate::stop::StopSignal;
 pub use crate::transform::lane_filter::Share;
@@ -130,6 +131,7 @@ pub struct PartitionJob {
     pub buffers: Arc<Buffers>,
     /// Coordinates cold reads of the node's partitions.
     pub history: Arc<HistoryReads>,
+    pub retries: Arc<Retries>,
     /// One lock per target queue of the node, so that only one batch is in flight.
     pub target_lock: Arc<Mutex<()>>,
     /// Rate limit of the stream on this node; none if it has no limits.

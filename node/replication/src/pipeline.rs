@@ -32,7 +32,7 @@ use crate::lease::LeaseLost;
 use crate::pipeline::tracing_sends::trace_sends;
 use crate::ports::{Sink, Source};
 use crate::read::source::Reader;
-use crate::recover::recovery::{Cause, Findings, RecoveryInput, TailRecovery};
+use crate::recover::recovery::{Cause, Findings, RecoveryInput, Resumed, TailRecovery};
 use crate::recover::settle::InFlightWait;
 use crate::recover::tail::{CopyFinder, Halt};
 use crate::request_error::RequestError;
@@ -92,7 +92,10 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
                     Cause::Check
                 }
                 Err(Interruption::Exit(exit)) if self.try_dead_letter(&exit) => Cause::Check,
-                Err(Interruption::Exit(exit)) => return Err(Box::pin(self.leave(exit)).await),
+                Err(Interruption::Exit(exit)) => {
+                    drop(self.reader.take_fetch());
+                    return Err(Box::pin(self.leave(exit)).await);
+                }
             };
         }
     }
@@ -114,7 +117,10 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
 
     async fn send(&mut self, ready: PreparedSend) -> Result<(), Interruption> {
         if let Some(letter) = &ready.letter {
-            Box::pin(self.post(letter)).await?;
+            let mut fetch = self.reader.take_fetch();
+            let posted = beside(Box::pin(self.post(letter)), fetch.complete()).await;
+            self.reader.restore_fetch(fetch);
+            posted?;
         }
         if self.fills_light_queues.is_none() && ready.is_in_light_queues() {
             self.look_at_light_queues().await?;
@@ -140,7 +146,9 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
 
     /// Asks the target whether it fills light queues. If not, a send for each of their messages would only take time.
     async fn look_at_light_queues(&mut self) -> Result<(), PartitionExit> {
-        let fills = self.job.stop.unless_stopped(Box::pin(self.writer.sink.fills_light_queues())).await?;
+        let (asked, mut fetch) = (Box::pin(self.writer.sink.fills_light_queues()), self.reader.take_fetch());
+        let fills = self.job.stop.unless_stopped(beside(asked, fetch.complete())).await?;
+        self.reader.restore_fetch(fetch);
         self.fills_light_queues = Some(fills);
         self.batcher.fill_light_queues(fills);
         Ok(())
@@ -189,6 +197,22 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
 
     /// Reads the target's tail, and seeks the source to the position after the last copy.
     async fn resume(&mut self, cause: Cause) -> Result<(), PartitionExit> {
+        let mut fetch = self.reader.take_fetch();
+        let resumed = beside(Box::pin(self.read_tail(cause)), fetch.complete()).await?;
+        self.reader.restore_fetch(fetch);
+        if cause != Cause::Check || self.reader.position(&self.batcher) != resumed.source_next {
+            self.batcher.restart(resumed.after_last_copy());
+            let [boundary, older] = resumed.boundaries;
+            self.reader.seek(resumed.source_next, boundary, older);
+        }
+        if self.checkpoint.waits() {
+            // While copies wait for durability, an idle source does not end an outage of the target.
+            self.update_status();
+        }
+        Ok(())
+    }
+
+    async fn read_tail(&mut self, cause: Cause) -> Result<Resumed, PartitionExit> {
         let stop = self.job.stop.clone();
         let settings = Arc::clone(&self.job.settings);
         let in_flight_wait = InFlightWait::before(&self.job.in_flight, settings.takeover);
@@ -267,16 +291,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         }
         self.writer.verified(connection, &resumed, cause);
         self.writer.end_watch_if_due(recovery_began).await;
-        if cause != Cause::Check || self.reader.position(&self.batcher) != resumed.source_next {
-            self.batcher.restart(resumed.after_last_copy());
-            let [boundary, older] = resumed.boundaries;
-            self.reader.seek(resumed.source_next, boundary, older);
-        }
-        if self.checkpoint.waits() {
-            // While copies wait for durability, an idle source does not end an outage of the target.
-            self.update_status();
-        }
-        Ok(())
+        Ok(resumed)
     }
 
     /// Ends the run. If a decision follows, first waits until the progress of this run is committed, because the

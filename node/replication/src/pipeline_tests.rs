@@ -12,12 +12,16 @@ use causeway_core::provenance::Provenance;
 use causeway_core::run_state::RunState;
 use causeway_core::topic::StartPosition;
 use causeway_rocketmq::wire::sys_flag;
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
 
 use crate::exit::PartitionExit;
-use crate::memory::{Message, message};
+use crate::memory::{MemoryQueue, Message, message};
 use crate::memory_sink::Step;
 use crate::pipeline::run;
+use crate::ports::{Bounds, Queue, Read, Source};
 use crate::recover::duplicates::append_again;
+use crate::request_error::RequestError;
 use crate::scene::Scene;
 use crate::settings::ReplicateSettings;
 
@@ -359,4 +363,41 @@ async fn two_partitions_share_a_target_queue_one_batch_at_a_time() {
         assert_eq!(own.map(|copy| copy.body.clone()).collect::<Vec<_>>(), scene.bodies(0));
         assert_eq!(scene.run.gauge.zombie_writes.load(Ordering::Relaxed), 0);
     }
+}
+
+/// A source whose long polls hold a connection that it shares with others.
+#[derive(Clone)]
+struct SharedConnection(MemoryQueue, Arc<Mutex<()>>);
+
+impl Queue for SharedConnection {
+    async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
+        let _held = self.1.lock().await;
+        self.0.read(offset, maximum_messages, wait.min(Duration::from_secs(1))).await
+    }
+
+    async fn bounds(&self) -> Result<Bounds, RequestError> {
+        self.0.bounds().await
+    }
+}
+
+impl Source for SharedConnection {
+    async fn offset_at(&self, timestamp: i64) -> Result<i64, RequestError> {
+        self.0.offset_at(timestamp).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_waits_for_its_target_keeps_no_other_from_its_source() {
+    let (scene, connection) = (Scene::new(10), Arc::new(Mutex::new(())));
+    let other = async {
+        sleep(Duration::from_secs(10)).await;
+        scene.sink.queue.freeze(Duration::from_secs(30));
+        for _ in 0..30 {
+            sleep(Duration::from_secs(1)).await;
+            assert!(timeout(Duration::from_secs(2), connection.lock()).await.is_ok());
+        }
+        scene.source.append_all((10..20).map(message));
+    };
+    tokio::join!(scene.play_from(SharedConnection(scene.source.clone(), Arc::clone(&connection)), 100), other);
+    assert_eq!(scene.copied(), scene.bodies(0));
 }

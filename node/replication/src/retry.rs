@@ -2,12 +2,33 @@
 //!
 //! Only used for requests that provably changed nothing, and for reads, so no message can be lost.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
+use causeway_core::ids::InstanceIdentity;
 use tokio::time::{Instant, sleep};
 
 use crate::settings::ReplicateSettings;
+
+/// Waits grow with the partitions that wait for the same instance, and reach the longest back-off at this number.
+/// Otherwise the attempts of a large link would take the time that its failover needs.
+const CROWD: u32 = 10_000;
+
+/// The partitions of a node that wait to retry, by instance.
+#[derive(Debug, Default)]
+pub struct Retries(Mutex<BTreeMap<InstanceIdentity, Waiting>>);
+
+impl Retries {
+    pub(crate) fn at(&self, instance: InstanceIdentity) -> Waiting {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(instance).or_default().clone()
+    }
+}
+
+/// Each partition holds a weak reference while it waits, so that a cancelled wait stops counting too.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Waiting(Arc<()>);
 
 /// Retry state of one operation.
 #[derive(Debug)]
@@ -19,6 +40,9 @@ pub(super) struct Retry {
     /// End of the last wait.
     last: Option<Instant>,
     random: Random,
+    waiting: Waiting,
+    /// Least wait for each of them.
+    wait_of_partition: Duration,
 }
 
 /// Random numbers from a seed instead of the system, so that simulations are reproducible.
@@ -40,13 +64,15 @@ impl Random {
 }
 
 impl Retry {
-    pub(super) fn new(settings: &ReplicateSettings, seed: u64) -> Self {
+    pub(super) fn new(settings: &ReplicateSettings, seed: u64, waiting: Waiting) -> Self {
         Self {
             backoff: Backoff::new(settings.retry_first, settings.retry_longest),
             timeout: settings.retry_timeout,
             since: None,
             last: None,
             random: Random::new(seed),
+            waiting,
+            wait_of_partition: settings.retry_longest / CROWD,
         }
     }
 
@@ -73,7 +99,9 @@ impl Retry {
         if since.elapsed() >= self.timeout {
             return false;
         }
-        let wait = self.backoff.failed();
+        let others = u32::try_from(Arc::weak_count(&self.waiting.0)).unwrap_or(u32::MAX);
+        let _counted = Arc::downgrade(&self.waiting.0);
+        let wait = self.backoff.failed().max(self.wait_of_partition.saturating_mul(others).min(self.timeout));
         let wait = self.jittered(wait);
         announce(wait);
         sleep(wait).await;
@@ -95,7 +123,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waits_double_up_to_the_longest_and_end_with_the_retry_timeout() {
         let settings = ReplicateSettings::default();
-        let mut retry = Retry::new(&settings, 7);
+        let mut retry = Retry::new(&settings, 7, Waiting::default());
         let began = Instant::now();
         let mut waits = Vec::new();
         loop {
@@ -120,7 +148,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn attempts_that_take_longer_than_the_retry_timeout_end_too_and_a_failure_long_after_is_a_new_row() {
         let settings = ReplicateSettings::default();
-        let mut retry = Retry::new(&settings, 7);
+        let mut retry = Retry::new(&settings, 7, Waiting::default());
         let long = settings.retry_timeout + Duration::from_secs(2);
         assert!(retry.wait(|_| {}).await);
         sleep(long).await;
@@ -128,5 +156,18 @@ mod tests {
         let began = Instant::now();
         sleep(long).await;
         assert!(!retry.wait_since(began, |_| {}).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_retries_slowly_and_delays_neither_another_instance_nor_a_later_failure() {
+        let (settings, retries) = (ReplicateSettings::default(), Retries::default());
+        let first_wait = async |instance| {
+            let began = Instant::now();
+            Retry::new(&settings, 7, retries.at(InstanceIdentity(instance))).wait(|_| {}).await;
+            began.elapsed()
+        };
+        let waits = futures::future::join_all(std::iter::repeat_n(1, 10_000).chain([2]).map(&first_wait)).await;
+        assert!(waits.iter().filter(|wait| wait.as_secs() < 1).count() <= 4_001);
+        assert!(waits[10_000].max(first_wait(1).await) <= settings.retry_first);
     }
 }

@@ -79,6 +79,7 @@ pub fn a_run() -> PartitionJob {
         progress: Arc::new(ProgressCell::default()),
         buffers: Arc::default(),
         history: Arc::default(),
+        retries: Arc::default(),
         budget: Arc::new(ReadAheadBudget::new(1024 * 1024)),
         target_lock: Arc::new(Mutex::new(())),
         throttle: None,

@@ -73,7 +73,7 @@ pub struct ReplicateSettings {
     pub first_search_messages: u32,
     /// Wait after the first failed request. Doubles with each further failure.
     pub retry_first: Duration,
-    /// Maximum wait between two attempts.
+    /// Maximum wait between two attempts, unless a crowd of partitions waits.
     pub retry_longest: Duration,
     /// Retry timeout within a run. After it, the run ends and a new one is created.
     pub retry_timeout: Duration,

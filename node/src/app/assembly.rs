@@ -328,6 +328,7 @@ impl Supervision {
                 buffers: Arc::default(),
                 copied: Arc::default(),
                 history: Arc::new(HistoryReads::new(config.history)),
+                retries: Arc::default(),
                 settings,
                 relaying: (config.cluster.is_some() && config.relay.enabled).then_some(relaying),
                 tracer,

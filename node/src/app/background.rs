@@ -61,14 +61,18 @@ pub(super) struct Background {
 
 impl Background {
     pub(super) fn start(&self) {
-        self.keep(table::PARTITION_RATES, |on| sampler::sample(move || on.cluster.view(), on.board, on.rates));
+        self.keep(table::PARTITION_RATES, |on| {
+            on_own_thread(|| sampler::sample(move || on.cluster.view(), on.board, on.rates))
+        });
         self.keep(table::CLUSTER_RATES, |on| {
             let Everywhere { board, rates, .. } = on.everywhere;
             on_own_thread(|| sampler::sample(move || on.cluster.view(), board, rates))
         });
-        self.keep(table::PEER_STATUS, |on| peer_status::ask(on.cluster, on.everywhere.board, on.everywhere.nodes));
+        self.keep(table::PEER_STATUS, |on| {
+            on_own_thread(|| peer_status::ask(on.cluster, on.everywhere.board, on.everywhere.nodes))
+        });
         self.keep(table::CHANGE_COUNTER, |on| on.reporter.watch());
-        self.keep(table::LOAD_REPORTS, |on| loads::report(on.cluster, on.board, on.rates));
+        self.keep(table::LOAD_REPORTS, |on| on_own_thread(|| loads::report(on.cluster, on.board, on.rates)));
         self.keep(table::CREDENTIAL_RENEWAL, |on| async move { on.instances.credentials.keep().await });
         self.keep(table::REFUSAL_AUDIT, |on| refusals::keep(on.cluster, on.config.node.name.clone(), on.instances));
         self.keep(table::KEY_ROTATION, |on| {
@@ -92,7 +96,9 @@ impl Background {
                 interval: on.config.schedule.discovery_interval,
             })
         });
-        self.keep(table::SOURCE_ENDS, |on| source_ends::keep(on.cluster.watch(), on.instances, on.board));
+        self.keep(table::SOURCE_ENDS, |on| {
+            on_own_thread(move || source_ends::keep(on.cluster.watch(), on.instances, on.board))
+        });
         self.keep(table::SOURCE_OFFSETS, |on| {
             group_progress::keep(on.cluster.watch(), on.config.node.id, on.lease, on.instances)
         });

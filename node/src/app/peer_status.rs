@@ -25,6 +25,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a reply.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Added for each partition while nothing is known of a node. Its whole report might otherwise never arrive.
+const PARTITION_TIMEOUT: Duration = Duration::from_micros(100);
+
 /// Age at which a status is not shown any more. A request follows the previous reply by [`INTERVAL`] and may take
 /// [`REQUEST_TIMEOUT`], so a single late reply changes nothing, but two missing ones do.
 const STALE: Duration = Duration::from_secs(3);
@@ -45,7 +48,10 @@ pub(super) async fn ask(cluster: Group, overview: Arc<StatusBoard>, nodes: Arc<N
     overview.forget_all();
     nodes.forget_others();
     let others = || cluster.peers().into_keys().collect();
-    let figures_of = |node, known| cluster.figures_of(node, known, REQUEST_TIMEOUT);
+    let figures_of = |node, known| {
+        let partitions = if known == 0 { u32::try_from(cluster.view().partitions.len()).unwrap_or(0) } else { 0 };
+        cluster.figures_of(node, known, REQUEST_TIMEOUT.saturating_add(PARTITION_TIMEOUT.saturating_mul(partitions)))
+    };
     Peers { overview, nodes, heard: BTreeMap::new() }.ask(others, figures_of).await;
 }
 

@@ -59,12 +59,14 @@ fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure>
         let mut signals = interrupt::signals()?;
         let mut reported = String::new();
         loop {
-            let next = Instant::now() + INTERVAL;
+            let asked = Instant::now();
             // The node that answers may stop during the operation.
             let goes_on = |failure: Failure| {
                 failure.advise(format!("the operation goes on without this; ask any node: causeway link show {name}"))
             };
             let answer = session.api.get(&path(name)).map_err(goes_on)?;
+            // An answer about a large link takes time that the operation needs.
+            let next = asked + INTERVAL.max(asked.elapsed().saturating_mul(2));
             let link: LinkView = session.api.read(&answer)?;
             let Some(operation) = &link.operation else {
                 session.screen.line(format!("{} takes producers", link.primary));

@@ -49,6 +49,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
                 queue: job.partition.target.queue,
                 had_owner: job.partition.checkpoint.is_some(),
                 resends: job.spec.delivery.retry,
+                waiting: job.retries.at(job.target_identity),
                 seed,
             },
         );
@@ -94,7 +95,13 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             batcher.write_letters();
         }
         batcher.trace(job.tracer.as_ref().map(|tracer| message_tracer(tracer, &job)));
-        let reading = Reading { source, settings: Arc::clone(&job.settings), condition: Arc::clone(&condition), seed };
+        let reading = Reading {
+            source,
+            settings: Arc::clone(&job.settings),
+            condition: Arc::clone(&condition),
+            seed,
+            waiting: job.retries.at(job.source_identity),
+        };
         let charge = Charge::new(Arc::clone(&job.budget), Arc::clone(&job.gauge));
         let (progress, gauge) = (Arc::clone(&job.progress), Arc::clone(&job.gauge));
         Ok(Box::new(Self {

@@ -26,7 +26,7 @@ use crate::exit::PartitionExit;
 use crate::ports::{Bounds, LeftOut, Read, Source};
 use crate::read::validate::{Flaw, validate};
 use crate::request_error::RequestError;
-use crate::retry::Retry;
+use crate::retry::{Retry, Waiting};
 use crate::settings::{CONFIRMATION_ROUNDS, LONGEST_SEARCH, MAXIMUM_PROBES, ReplicateSettings};
 use crate::traces::Contexts;
 
@@ -40,6 +40,7 @@ pub(crate) struct Reading<S> {
     pub(crate) condition: Arc<Condition>,
     /// Seed for the jitter of waits.
     pub(crate) seed: u64,
+    pub(crate) waiting: Waiting,
 }
 
 /// Position from which reading continues.
@@ -156,7 +157,7 @@ pub(crate) async fn fetch<S: Source>(
     mut place: ReadPosition,
 ) -> Result<Fetched, PartitionExit> {
     let settings = &reading.settings;
-    let mut retry = Retry::new(settings, reading.seed);
+    let mut retry = Retry::new(settings, reading.seed, reading.waiting.clone());
     let mut doubts = Doubts::default();
     let mut flips = 0_u32;
     loop {

@@ -83,7 +83,7 @@ impl Broker {
         let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
         let condition = Arc::new(Condition::new(gauge));
         let settings = Arc::new(ReplicateSettings::default());
-        let reading = Arc::new(Reading { source: self, settings, condition, seed: 7 });
+        let reading = Arc::new(Reading { source: self, settings, condition, seed: 7, waiting: Default::default() });
         let fetched = timeout(Duration::from_secs(3_600), fetch(reading, place)).await;
         fetched.expect("it ends").expect_err("nothing there may be copied")
     }
@@ -259,6 +259,7 @@ async fn a_master_that_vouches_for_the_boundary_does_not_vouch_for_a_slave() {
         settings: Arc::new(ReplicateSettings::default()),
         condition: Arc::new(Condition::new(Arc::clone(&gauge))),
         seed: 7,
+        waiting: Default::default(),
     };
     let fetched = fetch(Arc::new(reading), ReadPosition::new(10, boundary, None)).await;
     assert!(matches!(fetched, Err(PartitionExit::SourceUnavailable { .. })), "{fetched:?}");
@@ -272,7 +273,13 @@ type Spoil = fn(&MemoryQueue);
 async fn goes_on<S: Source>(source: S, boundary: &Record, trusted: bool) -> Result<Fetched, PartitionExit> {
     let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
     let condition = Arc::new(Condition::new(gauge));
-    let reading = Reading { source, settings: Arc::new(ReplicateSettings::default()), condition, seed: 7 };
+    let reading = Reading {
+        source,
+        settings: Arc::new(ReplicateSettings::default()),
+        condition,
+        seed: 7,
+        waiting: Default::default(),
+    };
     let answered = trusted.then_some((false, 0));
     let place = ReadPosition { trusted, answered, ..ReadPosition::new(10, Some(Boundary::of(boundary)), None) };
     timeout(Duration::from_secs(3_600), fetch(Arc::new(reading), place)).await.expect("it ends")
@@ -437,7 +444,8 @@ async fn answers_that_break_the_connection_are_passed_in_smaller_ones() {
         let mut fetched = goes_on(source.clone(), &boundary, true).await.unwrap();
         let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
         let condition = Arc::new(Condition::new(gauge));
-        let reading = Arc::new(Reading { source, settings: Arc::default(), condition, seed: 7 });
+        let reading =
+            Arc::new(Reading { source, settings: Arc::default(), condition, seed: 7, waiting: Default::default() });
         let mut read = std::mem::take(&mut fetched.records);
         while fetched.place.next < 100 {
             fetched = fetch(Arc::clone(&reading), fetched.place).await.unwrap();

@@ -5,7 +5,7 @@
 //! record after a gap is staged: a reading error is reported only after all records before it were taken.
 
 use std::convert::Infallible;
-use std::future::{Future, pending};
+use std::future::{Future, pending, ready};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,6 +44,20 @@ const LONGEST_GATHERING: Duration = Duration::from_millis(20);
 const BACKLOG: i64 = 64;
 
 type Fetching = Pin<Box<dyn Future<Output = Result<Fetched, PartitionExit>> + Send>>;
+
+/// The fetch of a reader, while its run waits for the target. A fetch that nobody polls may hold a connection or a
+/// route lookup that other partitions of the source wait for.
+pub(crate) struct PendingFetch(Option<Fetching>);
+
+impl PendingFetch {
+    /// Completes the fetch, and keeps its result for the reader.
+    pub(crate) async fn complete(&mut self) -> Infallible {
+        if let Some(fetching) = &mut self.0 {
+            *fetching = Box::pin(ready(fetching.as_mut().await));
+        }
+        pending().await
+    }
+}
 
 /// Reads a source queue from a position on.
 pub(crate) struct Reader<S> {
@@ -148,6 +162,14 @@ impl<S: Source> Reader<S> {
             }
             self.step(staged).await;
         }
+    }
+
+    pub(crate) fn take_fetch(&mut self) -> PendingFetch {
+        PendingFetch(self.fetching.take())
+    }
+
+    pub(crate) fn restore_fetch(&mut self, PendingFetch(fetching): PendingFetch) {
+        self.fetching = fetching;
     }
 
     /// Records the response time of a send.
@@ -296,6 +318,7 @@ mod tests {
             settings: Arc::new(ReplicateSettings::default()),
             condition: Arc::new(Condition::new(Arc::clone(&gauge))),
             seed: 7,
+            waiting: Default::default(),
         };
         let mut reader = Reader::new(Arc::new(reading), gauge, charge, None);
         reader.seek(0, None, None);

@@ -38,7 +38,7 @@ use crate::recover::recovery::{Cause, Resumed};
 use crate::recover::tail::{CopyFinder, CopyState, OwnCopy};
 use crate::recover::watch::{Stretch, Watch};
 use crate::request_error::RequestError;
-use crate::retry::Retry;
+use crate::retry::{Retry, Waiting};
 use crate::settings::ReplicateSettings;
 use crate::stop::StopSignal;
 use crate::write::batching::PreparedSend;
@@ -130,6 +130,7 @@ pub(crate) struct WriterParams {
     pub(crate) resends: Option<RetryPolicy>,
     /// Seed for the jitter of waits.
     pub(crate) seed: u64,
+    pub(crate) waiting: Waiting,
 }
 
 impl<K: Sink> TargetWriter<K> {
@@ -137,7 +138,7 @@ impl<K: Sink> TargetWriter<K> {
         let now = Instant::now();
         Self {
             sink,
-            retry: Retry::new(&params.settings, params.seed),
+            retry: Retry::new(&params.settings, params.seed, params.waiting.clone()),
             resend: Resend::new(params.resends, params.seed),
             answered_within: Duration::ZERO,
             verified: None,

@@ -141,6 +141,7 @@ impl Resident {
                 buffers: Arc::default(),
                 copied: Arc::default(),
                 history: Arc::default(),
+                retries: Arc::default(),
                 budget: Arc::new(ReadAheadBudget::new(around.settings.node_read_ahead_bytes)),
                 settings: Arc::clone(&around.settings),
                 relaying: None,

@@ -41,10 +41,11 @@ const PAUSE: Duration = Duration::from_millis(20);
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Half of the proposals that may wait at once.
-const MOST_PLACEMENTS: usize = 2_048;
+const PROPOSALS_AT_ONCE: usize = 2_048;
 
-/// Pause after a plan of a cluster that is large enough for so many, in which further changes gather.
-const LARGE_PAUSE: Duration = Duration::from_millis(200);
+/// With more partitions than this, a pause for each of them follows a plan, in which further changes gather.
+const MANY_PARTITIONS: u32 = 16_384;
+const PAUSE_OF_PARTITION: Duration = Duration::from_micros(10);
 
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -120,9 +121,9 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
     let view = authority.view();
     let balances = memory.cooldown.look(term, &view, &signs.nodes, Instant::now());
     // Each plan goes through all partitions, so their number must not grow with the cluster.
-    let placements = (view.partitions.len() / 8).clamp(Limits::default().placements, MOST_PLACEMENTS);
+    let placements = (view.partitions.len() / 8).max(Limits::default().placements);
     let limits = Limits { placements, balances, ..Limits::default() };
-    let is_large = placements == MOST_PLACEMENTS;
+    let partitions = u32::try_from(view.partitions.len()).unwrap_or(u32::MAX);
     let mut grounds = Grounds { term, view: Planned(view), signs, limits };
     let rests = memory.at_rest.as_ref() == Some(&grounds);
     let done = if rests { Placing::Rests } else { place(authority, &mut grounds).await };
@@ -131,8 +132,8 @@ async fn look<A: Authority>(authority: &A, memory: &mut ControllerState) -> bool
         memory.unsettled = Some(term);
     }
     reconcile_members(authority, &mut memory.stuck_membership).await;
-    if !rests && is_large {
-        tokio::time::sleep(LARGE_PAUSE).await;
+    if !rests && partitions > MANY_PARTITIONS {
+        tokio::time::sleep(PAUSE_OF_PARTITION.saturating_mul(partitions)).await;
     }
     matches!(done, Placing::Rests | Placing::Done)
 }
@@ -188,10 +189,20 @@ fn losers(view: &State, commands: &[Command]) -> BTreeSet<NodeId> {
     commands.iter().filter_map(loser).collect()
 }
 
-/// Proposes all commands at once, so that they share disk barriers and round trips between regions. Returns whether all
-/// of them were committed or refused.
+/// Returns whether all commands were committed or refused.
 async fn carry_out<A: Authority>(authority: &A, term: u64, commands: Vec<Command>) -> bool {
-    let proposals = commands.into_iter().map(|command| timeout(PROPOSAL_TIMEOUT, authority.propose_in(term, command)));
+    for together in commands.chunks(PROPOSALS_AT_ONCE) {
+        if !propose_together(authority, term, together).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// Commands that are proposed together share disk barriers and round trips between regions.
+async fn propose_together<A: Authority>(authority: &A, term: u64, commands: &[Command]) -> bool {
+    let proposals =
+        commands.iter().map(|command| timeout(PROPOSAL_TIMEOUT, authority.propose_in(term, command.clone())));
     let answers = join_all(proposals).await;
     let failed = answers.iter().filter(|answer| !matches!(answer, Ok(Ok(_)))).count();
     for answer in &answers {

@@ -19,13 +19,12 @@ use causeway_core::state::State;
 use causeway_core::stream::{FilterAt, Stream};
 use causeway_replication::gauge::{PartitionGauge, ReadPath};
 use causeway_replication::lease::LeaseGuard;
-use causeway_replication::namespace;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::traces::Tracer;
 use causeway_replication::transform::given::GivenTo;
 use causeway_replication::{
     Buffers, CopiedMessages, DeadLetterSink, HistoryReads, InFlight, PartitionExit, PartitionJob, ProgressCell,
-    ReadAheadBudget, ReplicateSettings, Share, StopSignal, StreamThrottle,
+    ReadAheadBudget, ReplicateSettings, Retries, Share, StopSignal, StreamThrottle, namespace,
 };
 use causeway_rocketmq::Subscription;
 use causeway_rules::tag::TagExpression;
@@ -89,6 +88,7 @@ pub struct Shared {
     pub copied: Arc<CopiedMessages>,
     /// Coordinates the runs while some of them read history.
     pub history: Arc<HistoryReads>,
+    pub retries: Arc<Retries>,
     pub settings: Arc<ReplicateSettings>,
     /// Reads sources in other regions through relays; none if disabled, or without a cluster.
     pub relaying: Option<Relaying>,
@@ -265,6 +265,7 @@ pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
         budget: shared.budget,
         buffers: shared.buffers,
         history: shared.history,
+        retries: shared.retries,
         target_lock,
         stop,
         lease,

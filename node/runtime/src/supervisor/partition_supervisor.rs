@@ -15,6 +15,7 @@
 mod hand_over;
 mod pacing;
 mod restart;
+mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -37,7 +38,8 @@ use causeway_replication::lease::{Lease, LeaseGuard, LeaseLost};
 use causeway_replication::{InFlight, PartitionExit, StopSignal, clock};
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use super::reconcile::{action, affected};
 use crate::proposer::Proposer;
@@ -174,6 +176,7 @@ pub struct PartitionSupervisor<P> {
     /// A task already waits for the lease.
     waits_for_lease: bool,
     pacing: pacing::Pacing,
+    waits: JoinSet<()>,
     draining: bool,
     /// Number of runs that have not ended.
     runs: watch::Sender<usize>,
@@ -194,6 +197,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             next_arbiter: 0,
             waits_for_lease: false,
             pacing: pacing::Pacing::default(),
+            waits: JoinSet::new(),
             draining: false,
             runs: watch::Sender::new(0),
         }
@@ -373,7 +377,9 @@ impl<P: Proposer> PartitionSupervisor<P> {
             let versions = RunVersions { epoch, ..run.versions };
             self.running.backing_off.insert(id.clone(), versions);
             let rested = id.clone();
-            context.run_later(pause, move |supervisor, context| supervisor.rested(&rested, versions, context));
+            self.when(context, sleep(pause), move |supervisor, (), context| {
+                supervisor.rested(&rested, versions, context)
+            });
         }
         if let Some(Shown { state, code, why }) = shown {
             slot.gauge.set_condition(state, code, Some(why), clock::now());
@@ -394,7 +400,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
     }
 
     /// Bounded: one proposal for each run that ended.
-    fn propose(&self, subject: Subject, command: Command, context: &mut Context<Self>) {
+    fn propose(&mut self, subject: Subject, command: Command, context: &Context<Self>) {
         let proposer = self.deps.proposer.clone();
         let proposal = async move {
             let outcome = timeout(PROPOSAL_TIMEOUT, proposer.propose(command.clone())).await;
@@ -412,7 +418,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
                 }
             }
         };
-        context.spawn(proposal.into_actor(self).map(|(), supervisor, context| supervisor.reconcile(context)));
+        self.when(context, proposal, |supervisor, (), context| supervisor.reconcile(context));
     }
 
     /// Drops a back-off that no longer applies, and the state of a partition that this node no longer owns.

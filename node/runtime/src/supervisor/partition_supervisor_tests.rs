@@ -95,6 +95,7 @@ impl Rig {
                 buffers: Arc::default(),
                 copied: Arc::default(),
                 history: Arc::default(),
+                retries: Arc::default(),
                 budget: Arc::new(ReadAheadBudget::new(settings.node_read_ahead_bytes)),
                 settings: Arc::new(settings),
                 relaying: None,

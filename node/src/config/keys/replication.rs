@@ -105,7 +105,13 @@ pub(super) const KEYS: &[Key] = &[
         HOUR_MS,
         "The wait after a failed request; each further one doubles it, up to retry_longest_ms.",
     ),
-    integer("replication.retry_longest_ms", 5_000, 1, HOUR_MS, "The longest wait between two attempts."),
+    integer(
+        "replication.retry_longest_ms",
+        5_000,
+        1,
+        HOUR_MS,
+        "The longest wait between two attempts, while up to 10,000 queues wait for one instance.",
+    ),
     integer(
         "replication.retry_timeout_ms",
         30_000,

@@ -84,10 +84,7 @@ pub(super) fn measure(Size { topics, is_stubbed }: Size, options: &Options) -> F
     run.steady(options);
     run.ask();
     run.kill_a_node();
-    // Two nodes on two cores do not get the largest estate running in both directions.
-    if !is_stubbed {
-        run.switch();
-    }
+    run.switch();
     run.figures
 }
 
@@ -175,12 +172,12 @@ impl Run {
     fn wait_running(&self, streams: u64) {
         let began = Instant::now();
         loop {
-            let link = self.members.any().get(LINK);
+            let (asked, link) = (Instant::now(), self.members.any().get(LINK));
             if link["figures"]["streams"] == streams && link["figures"]["lag_messages"] == 0 {
                 return;
             }
             assert!(began.elapsed() < TIMEOUT, "the link does not run: {link:#}");
-            sleep(Duration::from_secs(1));
+            sleep(Duration::from_secs(1).max(asked.elapsed() * 3));
         }
     }
 

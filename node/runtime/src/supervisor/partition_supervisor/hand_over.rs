@@ -8,14 +8,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use actix::Context;
 use causeway_core::command::Command;
 use causeway_core::node::Predecessor;
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
 use causeway_replication::{InFlight, OnItsWay};
-use tokio::time::{error::Elapsed, timeout};
+use tokio::time::{error::Elapsed, sleep, timeout};
 
 use crate::proposer::Proposer;
 use crate::supervisor::partition_supervisor::{PROPOSAL_TIMEOUT, PartitionSupervisor, Subject};
@@ -63,8 +63,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         self.running.releases.proposed(id, subject.epoch);
         let proposer = self.deps.proposer.clone();
         let proposal = async move { timeout(PROPOSAL_TIMEOUT, proposer.propose(command)).await };
-        let proposal = proposal.into_actor(self);
-        context.spawn(proposal.map(move |answer, supervisor, context| supervisor.let_go_of(subject, answer, context)));
+        self.when(context, proposal, |supervisor, answer, context| supervisor.let_go_of(subject, answer, context));
     }
 
     /// Handles the reply, or the timeout, of a proposal about an ownership.
@@ -110,9 +109,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             supervisor.reconcile(context);
         };
         match pause {
-            Some(pause) => {
-                context.run_later(pause, go_on);
-            }
+            Some(pause) => self.when(context, sleep(pause), |supervisor, (), context| go_on(supervisor, context)),
             None => go_on(self, context),
         }
     }
