@@ -169,6 +169,17 @@ struct Cached {
     client: Client,
 }
 
+fn cached(
+    clients: &[Cached],
+    way: InstanceRoute<'_>,
+    purpose: Purpose,
+    thread: Option<ThreadId>,
+    version: u64,
+) -> Option<Client> {
+    let is_it = |cached: &&Cached| cached.serves(way, purpose, thread) && cached.version == version;
+    clients.iter().find(is_it).map(|cached| cached.client.clone())
+}
+
 impl Cached {
     fn serves(&self, way: InstanceRoute<'_>, purpose: Purpose, thread: Option<ThreadId>) -> bool {
         self.way() == way && self.purpose == purpose && self.thread == thread
@@ -217,17 +228,12 @@ impl ClientPool {
         self.client_for(name.into(), Purpose::Lookup, None)
     }
 
-    fn cached(&self, way: InstanceRoute<'_>, purpose: Purpose, thread: Option<ThreadId>, at: u64) -> Option<Client> {
-        let is_it = |cached: &&Cached| cached.serves(way, purpose, thread) && cached.version == at;
-        self.lock().iter().find(is_it).map(|cached| cached.client.clone())
-    }
-
     fn client_for(&self, way: InstanceRoute<'_>, purpose: Purpose, thread: Option<ThreadId>) -> Result<Client, Error> {
         let (view, name) = (Arc::clone(&self.view.borrow()), way.instance);
         let (Some(instance), Some(version)) = (view.instances.get(name), view.connection_version(way)) else {
             return Err(Error::NoSuchInstance(name.clone()));
         };
-        if let Some(client) = self.cached(way, purpose, thread, version) {
+        if let Some(client) = cached(&self.lock(), way, purpose, thread, version) {
             return Ok(client);
         }
         if instance.spec.protocol == Protocol::Grpc {
@@ -245,10 +251,8 @@ impl ClientPool {
         self.budgets.share(way, version, self.connection.admin_requests_per_second, &mut settings);
         let client = client(&spec, settings)?;
         let mut clients = self.lock();
-        if let Some(first) =
-            clients.iter().find(|cached| cached.serves(way, purpose, thread) && cached.version == version)
-        {
-            return Ok(first.client.clone());
+        if let Some(first) = cached(&clients, way, purpose, thread, version) {
+            return Ok(first);
         }
         clients.retain(|cached| !cached.serves(way, purpose, thread));
         let (instance, network) = (name.clone(), way.network.cloned());
@@ -277,7 +281,7 @@ impl ClientPool {
         let thread = matches!(purpose, Purpose::Source(_) | Purpose::Target | Purpose::LinkTarget)
             .then(|| thread::current().id());
         let version = self.view.borrow().connection_version(way);
-        if let Some(client) = version.and_then(|version| self.cached(way, purpose, thread, version)) {
+        if let Some(client) = version.and_then(|version| cached(&self.lock(), way, purpose, thread, version)) {
             return Ok(client);
         }
         let (instances, wanted, network) = (Arc::clone(self), name.clone(), network.cloned());
