@@ -201,7 +201,7 @@ impl Group {
         };
         let limit = self.shared.handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT);
         let turn = tokio::time::timeout(limit, self.shared.forwarded.acquire()).await.map_err(|_| Error::Busy)?;
-        let answer = self.ask_current_leader(leader, &Request::Propose(Box::new(command)), limit).await?;
+        let answer = self.ask_current_leader(leader, &Request::propose(command), limit).await?;
         drop(turn);
         match answer {
             Answer::Outcome { outcome, applied } => {
