@@ -26,7 +26,6 @@ mod leaving;
 mod loads;
 pub(crate) mod name_server;
 mod peer_status;
-mod readers;
 mod report;
 mod sampler;
 mod scraping;

@@ -185,6 +185,7 @@ fn ask(command: Command, shared: &Shared, mut screen: Screen) -> Exit {
         Command::Stream(command) => stream::execute(&mut session, command),
         Command::Partition(PartitionCommand::List { stream }) => partition::list(&mut session, &stream),
         Command::Bus(command) => bus::execute(&mut session, command),
+        Command::EventStream(command) => bus::event_stream::execute(&mut session, command),
         Command::Source(command) => bus::source::execute(&mut session, command),
         Command::Rule(RuleCommand::OfBus(command)) => bus::rule::execute(&mut session, command),
         Command::Target(command) => bus::target::execute(&mut session, command),

@@ -78,6 +78,24 @@ async function ruleWithWebhook(user) {
   }
   for (const member of NUMBERS.split(", ")) await user.sees(member);
   await user.check("event");
+  await eventStream(user);
+}
+
+async function eventStream(user) {
+  await user.follow("Streams");
+  await user.follow("New stream");
+  await user.press("Other sources and targets: Kafka, HTTP, databases");
+  const source = { Instance: "qingdao", Topic: "payments", "Start with": "The oldest message that is kept" };
+  await user.submit({ Name: "direct", ...source, "Event pattern": PATTERN, url: settings.webhook }, "Save", /direct/);
+  assert.equal((await ask("webhook", 41)).at(-1).source, "acs:mq");
+  await user.page.getByRole("row", { name: /^direct .* running 0 20 / }).waitFor();
+  await user.check("event-streams");
+  await user.press("Edit direct");
+  await user.submit({ Tags: "paid" }, "Save", /direct/);
+  await user.page.getByRole("row", { name: /^direct .* running / }).waitFor();
+  await user.press("Pause direct");
+  await user.dialog.getByRole("button", { name: "Pause" }).click();
+  await user.page.getByRole("row", { name: /^direct .* paused / }).waitFor();
 }
 
 module.exports = { ruleWithWebhook };

@@ -14,6 +14,7 @@ use crate::servers::PASSWORD;
 use crate::web::{Response, Web};
 
 pub const FIRST_BUS: &str = include_str!("../../docs/guides/first-bus.md");
+pub const EVENT_STREAMS: &str = include_str!("../../docs/guides/event-streams.md");
 pub const TARGETS: &str = include_str!("../../docs/guides/targets.md");
 /// Text that breaks whatever pastes it into SQL, JSON or an address.
 pub const ODD: &str = r#"呼和浩特'); DROP TABLE paid; -- "\ &a=1"#;
@@ -61,8 +62,12 @@ pub fn trace(shop: &Shop, id: &str, pointer: &str, value: &str) -> Value {
 
 impl Shop {
     pub fn start() -> Self {
+        Self::on(ClusterSettings::new(Version::V5_5_0))
+    }
+
+    pub fn on(settings: ClusterSettings) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let cluster = Cluster::start(ClusterSettings::new(Version::V5_5_0));
+        let cluster = Cluster::start(settings);
         cluster.admin().create_topic("orders", 2);
         let node = Node::start(&folder.path().join("node"), &NodeSettings::default());
         node.register("qingdao", &cluster.access());

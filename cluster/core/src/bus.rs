@@ -4,6 +4,8 @@
 //! [`Reader`] for each target and for each source that reads, which records how far it has come.
 
 mod command;
+mod event_stream;
+mod moved;
 mod reader;
 mod spec;
 
@@ -13,7 +15,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::Timestamp;
+use crate::name::Name;
+use crate::topic::Endpoint;
+
 pub use self::command::{BusCommand, BusRefusal, Decision, Report};
+pub use self::event_stream::{EventSource, EventStreamSpec, EventStreamSpecExtensions};
+pub use self::moved::{LeftQueue, Moved, Translation};
 pub use self::reader::{
     Counts, Offsets, Position, Problem, Progress, Reader, ReaderExtensions, ReaderId, Replay, Skip, Stop,
 };
@@ -23,8 +31,6 @@ pub use self::spec::{
     ScheduleSource, SecretSpec, SecretSpecExtensions, Setting, SourceSpec, SourceSpecExtensions, TargetSpec,
     TargetSpecExtensions, WebhookSource, same_key,
 };
-use crate::ids::Timestamp;
-use crate::name::Name;
 
 /// Name of the bus that EventBridge's clients expect to exist. Buses that they create go to its instance.
 pub const DEFAULT_BUS: &str = "default";
@@ -54,6 +60,9 @@ pub struct Catalog {
     pub destinations: BTreeMap<Name, Stored<DestinationSpec>>,
     pub secrets: BTreeMap<Name, Stored<SecretSpec>>,
     pub allow_list: AllowList,
+    /// Stored among the extensions of the state, because the catalog has none.
+    #[serde(skip)]
+    pub streams: BTreeMap<Name, Stored<EventStreamSpec>>,
 }
 
 /// Addresses that targets and sources may connect to, besides registered instances.
@@ -85,6 +94,7 @@ pub enum Object {
     Connection(Arc<ConnectionSpec>),
     Destination(Arc<DestinationSpec>),
     Secret(Arc<SecretSpec>),
+    Stream(Arc<EventStreamSpec>),
 }
 
 /// Kind and name of an object.
@@ -96,6 +106,7 @@ pub enum ObjectId {
     Connection(Name),
     Destination(Name),
     Secret(Name),
+    Stream(Name),
 }
 
 impl ObjectId {
@@ -109,6 +120,7 @@ impl ObjectId {
             Self::Connection(_) => "connection",
             Self::Destination(_) => "destination",
             Self::Secret(_) => "secret",
+            Self::Stream(_) => "event stream",
         }
     }
 
@@ -121,7 +133,8 @@ impl ObjectId {
             | Self::Source(name)
             | Self::Connection(name)
             | Self::Destination(name)
-            | Self::Secret(name) => name.to_string(),
+            | Self::Secret(name)
+            | Self::Stream(name) => name.to_string(),
         }
     }
 }
@@ -141,6 +154,7 @@ impl Object {
             Self::Rule(rule) => ObjectId::Rule(rule.id.clone()),
             Self::Connection(connection) => ObjectId::Connection(connection.name.clone()),
             Self::Destination(destination) => ObjectId::Destination(destination.name.clone()),
+            Self::Stream(stream) => ObjectId::Stream(stream.name.clone()),
             Self::Secret(secret) => ObjectId::Secret(secret.name.clone()),
         }
     }
@@ -151,11 +165,14 @@ impl Object {
         match self {
             Self::Bus(_) | Self::Secret(_) => Vec::new(),
             Self::Source(source) => {
-                let connection = match &source.origin {
-                    Origin::Kafka(kafka) => Some(ObjectId::Connection(kafka.connection.clone())),
-                    _ => None,
+                [ObjectId::Bus(source.bus.clone())].into_iter().chain(source.origin.connection()).collect()
+            }
+            Self::Stream(stream) => {
+                let source = match &stream.source {
+                    EventSource::Bus(bus) => Some(ObjectId::Bus(bus.clone())),
+                    other => other.origin().and_then(Origin::connection),
                 };
-                [ObjectId::Bus(source.bus.clone())].into_iter().chain(connection).collect()
+                source.into_iter().chain(stream.target.needs()).collect()
             }
             Self::Rule(rule) => {
                 let of_targets = rule.targets.iter().flat_map(TargetSpec::needs);
@@ -172,13 +189,17 @@ impl Object {
     /// Instances that must exist for as long as this object does.
     #[must_use]
     pub fn instances(&self) -> Vec<&Name> {
+        self.topics().into_iter().map(|topic| &topic.instance).collect()
+    }
+
+    /// RocketMQ topics that it names.
+    #[must_use]
+    pub fn topics(&self) -> Vec<&Endpoint> {
         match self {
-            Self::Bus(bus) => vec![&bus.topic.instance],
-            Self::Source(source) => match &source.origin {
-                Origin::Rocketmq(rocketmq) => vec![&rocketmq.topic.instance],
-                _ => Vec::new(),
-            },
-            Self::Rule(rule) => rule.targets.iter().flat_map(TargetSpec::topics).map(|topic| &topic.instance).collect(),
+            Self::Bus(bus) => vec![&bus.topic],
+            Self::Source(source) => Vec::from_iter(source.origin.topic()),
+            Self::Rule(rule) => rule.targets.iter().flat_map(TargetSpec::topics).collect(),
+            Self::Stream(stream) => stream.source.topic().into_iter().chain(stream.target.topics()).collect(),
             Self::Connection(_) | Self::Destination(_) | Self::Secret(_) => Vec::new(),
         }
     }
@@ -197,6 +218,7 @@ impl Catalog {
             ObjectId::Rule(rule) => of(self.rules.get(rule), Object::Rule),
             ObjectId::Connection(name) => of(self.connections.get(name), Object::Connection),
             ObjectId::Destination(name) => of(self.destinations.get(name), Object::Destination),
+            ObjectId::Stream(name) => of(self.streams.get(name), Object::Stream),
             ObjectId::Secret(name) => of(self.secrets.get(name), Object::Secret),
         }
     }
@@ -209,6 +231,7 @@ impl Catalog {
             ObjectId::Rule(rule) => self.rules.get(rule).map(|stored| stored.created_at),
             ObjectId::Connection(name) => self.connections.get(name).map(|stored| stored.created_at),
             ObjectId::Destination(name) => self.destinations.get(name).map(|stored| stored.created_at),
+            ObjectId::Stream(name) => self.streams.get(name).map(|stored| stored.created_at),
             ObjectId::Secret(name) => self.secrets.get(name).map(|stored| stored.created_at),
         }
     }
@@ -223,6 +246,7 @@ impl Catalog {
         }
         of(&self.rules, Object::Rule)
             .chain(of(&self.sources, Object::Source))
+            .chain(of(&self.streams, Object::Stream))
             .chain(of(&self.buses, Object::Bus))
             .chain(of(&self.destinations, Object::Destination))
             .chain(of(&self.connections, Object::Connection))
@@ -238,16 +262,34 @@ impl Catalog {
         self.objects().filter(move |object| object.needs().contains(id)).map(|object| object.id())
     }
 
-    /// The instance whose topic a reader reads; none for a source of another kind.
+    /// The topic that the settings of a reader name; none for a source of another kind.
     #[must_use]
-    pub fn instance_of(&self, reader: &ReaderId) -> Option<&Name> {
+    pub fn topic_of(&self, reader: &ReaderId) -> Option<&Endpoint> {
+        let of_bus = |bus| self.buses.get(bus).map(|bus| &bus.spec.topic);
         match reader {
-            ReaderId::Target { rule, .. } => Some(&self.buses.get(&rule.bus)?.spec.topic.instance),
-            ReaderId::Source(name) => match &self.sources.get(name)?.spec.origin {
-                Origin::Rocketmq(rocketmq) => Some(&rocketmq.topic.instance),
-                _ => None,
+            ReaderId::Target { rule, .. } => of_bus(&rule.bus),
+            ReaderId::Source(name) => self.sources.get(name)?.spec.origin.topic(),
+            ReaderId::Stream(name) => match &self.streams.get(name)?.spec.source {
+                EventSource::Bus(bus) => of_bus(bus),
+                other => other.topic(),
             },
         }
+    }
+
+    /// The target to which a reader delivers; none for a source.
+    #[must_use]
+    pub fn target_of(&self, reader: &ReaderId) -> Option<&TargetSpec> {
+        match reader {
+            ReaderId::Source(_) => None,
+            ReaderId::Target { rule, target } => self.rules.get(rule)?.spec.target(target),
+            ReaderId::Stream(name) => Some(&self.streams.get(name)?.spec.target),
+        }
+    }
+
+    /// All buses, with those of event streams.
+    pub fn all_buses(&self) -> impl Iterator<Item = Arc<BusSpec>> {
+        let of_streams = self.streams.values().filter_map(|stream| stream.spec.own_bus());
+        self.buses.values().map(|bus| Arc::clone(&bus.spec)).chain(of_streams)
     }
 
     /// Rules of a bus, by name.

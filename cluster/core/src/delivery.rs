@@ -116,3 +116,16 @@ pub struct ParkedRecord {
     /// Time at which it was parked.
     pub at: Timestamp,
 }
+
+/// Acknowledgement by the target that allows a checkpoint to advance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Durability {
+    /// Only SEND_OK. After FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE, the checkpoint waits for a
+    /// later SEND_OK of the same broker that covers the messages.
+    #[default]
+    Confirmed,
+    /// Any acknowledgement that the master has stored the messages.
+    Stored,
+}

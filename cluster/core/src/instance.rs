@@ -103,6 +103,16 @@ pub struct InstanceSpec {
 }
 
 impl InstanceSpec {
+    /// Namespace of its topics and groups, which is part of its address; none for most instances.
+    #[must_use]
+    pub fn namespace(&self) -> Option<&str> {
+        let (host, _) = self.name_servers.first()?.split_once('.')?;
+        let (account, id) = host.strip_prefix("MQ_INST_")?.split_once('_')?;
+        let is_word =
+            |text: &str| !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+        (is_word(account) && is_word(id)).then_some(host)
+    }
+
     /// An instance with direct plain-text connections and without credentials.
     #[must_use]
     pub fn new(name: Name, region: Name, name_servers: Vec<String>) -> Self {

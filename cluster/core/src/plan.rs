@@ -5,6 +5,8 @@
 //! release it, so that nobody has to wait for a lease to expire. Candidates are the nodes that are up and not draining,
 //! in the region of the stream's target. If there is none in that region, all regions count.
 //!
+//! A reader of events is planned like a partition, in the region of the topic that it reads.
+//!
 //! Properties, tested in `plan/tests.rs`. "Settled" means that plans were applied until the plan is empty, and that
 //! moves waiting for silent nodes do not use up the limit for moves:
 //! - P1 settled, every partition has exactly one owner, which is up, as long as any node is;
@@ -21,15 +23,16 @@ mod balance;
 mod load;
 mod member;
 mod place;
-mod readers;
 mod relocate;
 #[cfg(test)]
 mod tests;
+mod work;
 
 use std::collections::BTreeMap;
 
 pub use load::BASE_LOAD;
 pub use member::{MemberChange, Members, next_member_change};
+pub use work::loser;
 
 use crate::command::Command;
 use crate::ids::NodeId;
@@ -78,6 +81,5 @@ pub fn plan(view: &State, conditions: &Conditions, limits: Limits) -> Vec<Comman
     if limits.balances {
         commands.extend(balance::balance(view, &mut loads, room));
     }
-    commands.extend(readers::plan(view, conditions, limits));
     commands
 }

@@ -2,7 +2,7 @@
 //!
 //! It makes copying effectively once: after a crash, the end of the target queue is read, and the copies found there
 //! tell where to continue. It also distinguishes streams that write to the same topic, and prevents loops, because a
-//! message is not copied to an instance that it has already passed.
+//! message is not copied to a topic that it has already passed.
 //!
 //! ```text
 //! 1;c;7f3a9c0011223344-12.0;5;00000000000000aa,00000000000000bb;broker-a;orders;3.0;1042;1763800000123
@@ -33,11 +33,15 @@ pub const ORIGINAL_PROPERTY: &str = "CAUSEWAY_ORIGINAL";
 /// bits of its CRC-32 in hexadecimal, a dot, and its length.
 pub const SOURCE_BODY_PROPERTY: &str = "CAUSEWAY_SOURCE_BODY";
 
+/// Property of a copy of a copy: for each instance of the chain but the last, the checksum of the topic there in
+/// hexadecimal, or `-` if that is unknown, joined by commas.
+pub const TOPICS_PROPERTY: &str = "CAUSEWAY_TOPICS";
+
 /// Property of a dead letter with the reason why the message could not be copied.
 pub const REASON_PROPERTY: &str = "CAUSEWAY_REASON";
 
 /// Properties that each copy sets anew. Their names all start with [`PROPERTY`].
-pub const HOP_PROPERTIES: [&str; 3] = [PROPERTY, ORIGINAL_PROPERTY, SOURCE_BODY_PROPERTY];
+pub const HOP_PROPERTIES: [&str; 4] = [PROPERTY, ORIGINAL_PROPERTY, SOURCE_BODY_PROPERTY, TOPICS_PROPERTY];
 
 /// Maximum number of instances that a message may have passed. A longer chain is a loop that was not detected by
 /// identity.

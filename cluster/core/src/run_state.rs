@@ -49,3 +49,16 @@ pub struct Condition {
     /// The stable code of the reason.
     pub code: Option<ErrorCode>,
 }
+
+/// Desired state of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum DesiredState {
+    /// Copies messages.
+    Running,
+    /// Copies nothing, keeps its progress.
+    Paused,
+    /// Not started yet.
+    Ready,
+}

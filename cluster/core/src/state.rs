@@ -17,6 +17,7 @@ mod network;
 mod node;
 mod operation;
 mod partition;
+mod primary;
 mod progress;
 mod reader;
 pub mod restore;
@@ -35,7 +36,7 @@ use serde::{Deserialize, Serialize};
 
 use self::stream_names::StreamNames;
 use crate::audit::Trail;
-use crate::bus::{Catalog, Reader, ReaderId};
+use crate::bus::{Catalog, EventStreamSpec, Reader, ReaderId, Stored};
 use crate::command::{Command, Envelope};
 use crate::extension::extensions;
 use crate::ids::{ClusterId, LinkId, NodeId, SealingKeyId, StreamId, Timestamp};
@@ -53,6 +54,7 @@ use crate::topic::Endpoint;
 use crate::user::User;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct State {
     /// None before initialisation.
     pub cluster: Option<ClusterId>,
@@ -84,7 +86,26 @@ pub struct State {
 }
 
 extensions! {
-    StateExtensions {}
+    StateExtensions {
+        /// [`Catalog::streams`] in the stored form. Empty in memory.
+        701 => event_streams: BTreeMap<Name, Stored<EventStreamSpec>>,
+    }
+}
+
+impl Serialize for State {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut stored = self.clone();
+        stored.extensions.event_streams = self.catalog.streams.clone();
+        Self::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for State {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut state = Self::deserialize(deserializer)?;
+        Arc::make_mut(&mut state.catalog).streams = std::mem::take(&mut state.extensions.event_streams);
+        Ok(state)
+    }
 }
 
 impl State {
@@ -160,11 +181,17 @@ impl State {
             Command::Audited { command, .. } => self.apply_command(command, entry),
             Command::UseSealingKey { key, before, highest_node } => self.use_sealing_key(*key, *before, *highest_node),
             Command::Reseal { secrets } => Ok(self.reseal(secrets)),
-            Command::PutLink { spec, expected } => self.put_link(&spec.clone().into(), *expected, entry),
-            Command::SetLink { spec, expected } => self.put_link(spec, *expected, entry),
+            Command::PutLink { spec, expected } => {
+                self.keeping_topics(entry, |state| state.put_link(&spec.clone().into(), *expected, entry))
+            }
+            Command::SetLink { spec, expected } => {
+                self.keeping_topics(entry, |state| state.put_link(spec, *expected, entry))
+            }
             Command::PauseLink { name } => self.set_link_desired(name, DesiredState::Paused, entry),
             Command::ResumeLink { name } => self.set_link_desired(name, DesiredState::Running, entry),
-            Command::DeleteLink { name, keep_streams } => self.delete_link(name, *keep_streams),
+            Command::DeleteLink { name, keep_streams } => {
+                self.keeping_topics(entry, |state| state.delete_link(name, *keep_streams))
+            }
             Command::FollowTopic { link, found } => self.follow_topic(*link, found, entry),
             Command::SetGroupHomes { link, homes, seen } => self.set_group_homes(*link, homes, *seen),
             Command::ResetGroupHome { link, group } => self.reset_group_home(link, group),
@@ -189,7 +216,7 @@ impl State {
             Command::RetireQueues { queues } => self.retire_queues(queues, entry),
             Command::NoteGroupOffsets { node, written } => self.note_group_offsets(*node, written),
             Command::Site(command) => self.apply_to_sites(command, entry),
-            Command::Bus(command) => self.apply_to_buses(command, entry),
+            Command::Bus(command) => self.apply_to_buses(command, None, entry),
         }
     }
 

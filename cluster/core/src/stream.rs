@@ -17,6 +17,9 @@ use crate::partition::Partition;
 use crate::rules::{Activation, PastRules, Rules, RulesUntil};
 use crate::topic::{Endpoint, QueueId, StartPosition};
 
+pub use crate::delivery::Durability;
+pub use crate::run_state::DesiredState;
+
 /// Tolerated clock difference between brokers and the cluster, in milliseconds. Messages are searched by the broker's
 /// clock, but a stream's creation time comes from the cluster's. In queues discovered late, a stream that starts at
 /// `latest` therefore begins this much before its creation.
@@ -33,19 +36,6 @@ pub enum BornTimestamp {
     Carried,
     /// A batch ends where the born timestamp changes, so that every copy keeps its own. Reduces throughput.
     Exact,
-}
-
-/// Acknowledgement by the target that allows a checkpoint to advance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum Durability {
-    /// Only SEND_OK. After FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE, the checkpoint waits for a
-    /// later SEND_OK of the same broker that covers the messages.
-    #[default]
-    Confirmed,
-    /// Any acknowledgement that the master has stored the messages.
-    Stored,
 }
 
 /// Conditions for reading from a slave of the source.
@@ -208,19 +198,6 @@ fn tags(expression: &str) -> Option<BTreeSet<&str>> {
     let trimmed = expression.split("||").map(|part| part.trim_matches(|c: char| c <= ' '));
     let tags: BTreeSet<&str> = trimmed.filter(|tag| !tag.is_empty()).collect();
     (!tags.is_empty() && !tags.contains("*")).then_some(tags)
-}
-
-/// Desired state of a stream.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum DesiredState {
-    /// Copies messages.
-    Running,
-    /// Copies nothing, keeps its progress.
-    Paused,
-    /// Not started yet.
-    Ready,
 }
 
 /// Membership of a stream in a link.

@@ -46,3 +46,12 @@ pub enum StartPosition {
     /// This queue offset, in every queue of the topic.
     Offset(i64),
 }
+
+impl QueueId {
+    /// Reads the displayed form, such as `broker-a/0`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (broker, queue) = text.rsplit_once('/')?;
+        Some(Self { broker: broker.to_owned(), queue: queue.parse().ok()? })
+    }
+}

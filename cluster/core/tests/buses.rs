@@ -187,12 +187,12 @@ fn only_the_current_process_of_the_owner_moves_a_position() {
 }
 
 #[test]
-fn readers_move_to_a_new_node_one_at_a_time_when_their_owner_has_released_them() {
+fn readers_move_to_a_new_node_when_their_owner_has_released_them() {
     let ids = ["a", "b", "c", "d", "e"];
     let mut replica = Replica::with_targets(&ids);
     replica.plan([Liveness::Up, Liveness::Down]);
+    assert_eq!([(); 2].map(|()| replica.plan([Liveness::Up; 2])), [2, 0]);
     for loads in [[4, 1], [3, 2]] {
-        assert_eq!([(); 2].map(|()| replica.plan([Liveness::Up; 2])), [1, 0]);
         let id = ids.into_iter().find(|id| replica.reader(id).revoked).unwrap();
         assert!(replica.report(id, &replica.reader(id), 6, None));
         replica.plan([Liveness::Up; 2]);

@@ -70,12 +70,7 @@ impl World {
         let Some((life, _)) = self.life(id).filter(|(life, _)| !is_moving_partitions(life)) else { return };
         let term = life.status.term;
         let commands = plan(view, &life.leadership.conditions(term, view), Limits::default());
-        let loser = |command: &Command| match command {
-            Command::Assign { partition, node, .. } => {
-                view.partitions.get(partition).and_then(|partition| partition.owner).filter(|owner| owner != node)
-            }
-            _ => None,
-        };
+        let loser = |command: &Command| causeway_core::plan::loser(view, command);
         let losers: BTreeSet<NodeId> = commands.iter().filter_map(loser).collect();
         if self.setup.defect != Some(Defect::LeaseWhileTaking) {
             life.leadership.suspend_leases(term, losers.iter().copied());

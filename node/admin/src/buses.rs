@@ -1,6 +1,6 @@
 //! Event buses: their objects, the allow-list, and decisions about stopped targets and sources.
 //!
-//! All six kinds of objects are listed, shown, created, changed and removed by the same handlers.
+//! All kinds of objects are listed, shown, created, changed and removed by the same handlers.
 
 pub(crate) mod events;
 pub(crate) mod objects;
@@ -36,7 +36,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
         config.service(
             routing::resource(noun.path()).app_data(noun).route(web::get().to(list)).route(web::post().to(create)),
         );
-        if matches!(noun, Noun::Rule | Noun::Source) {
+        if matches!(noun, Noun::Rule | Noun::Source | Noun::Stream) {
             config.service(routing::resource(&format!("{one}:decide")).app_data(noun).route(web::post().to(decide)));
         }
         let one = routing::resource(&one).app_data(noun).route(web::get().to(show));
@@ -80,7 +80,9 @@ fn find(view: &State, id: &ObjectId) -> Result<(Object, u64), Error> {
 fn shown(site: &AppState, who: &Identity, view: &State, id: &ObjectId) -> Result<ObjectView<Value>, Error> {
     let (object, version) = find(view, id)?;
     let is_its = |reader: &ReaderId| match (id, reader) {
-        (ObjectId::Source(name), ReaderId::Source(source)) => name == source,
+        (ObjectId::Source(name), ReaderId::Source(own)) | (ObjectId::Stream(name), ReaderId::Stream(own)) => {
+            name == own
+        }
         (ObjectId::Rule(id), ReaderId::Target { rule, .. }) => id == rule,
         (ObjectId::Bus(bus), ReaderId::Target { rule, .. }) => rule.bus == *bus,
         (ObjectId::Bus(bus), ReaderId::Source(source)) => {
@@ -98,14 +100,11 @@ fn shown(site: &AppState, who: &Identity, view: &State, id: &ObjectId) -> Result
             .filter_map(|(id, reader)| status::of(view, id, reader))
             .map(|status| seen_by(who, status))
             .collect(),
-        webhook_path: match &object {
-            Object::Source(source) if who.role >= Role::Operator => site.context.buses.webhook_path(source),
-            _ => None,
-        },
+        webhook_path: site.context.buses.webhook_path(&object).filter(|_| who.role >= Role::Operator),
     })
 }
 
-fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
+pub(crate) fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
     if who.sees_messages() { status } else { status::without_events(status) }
 }
 
@@ -150,6 +149,7 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, name:
     check_version(&request, find(&view, &id)?.1)?;
     let mut effects = vec![format!("{id} {} deleted", if dry_run { "would be" } else { "is" })];
     if let Object::Bus(bus) = view.check_delete(&id)? {
+        let bus = site.context.buses.at_primary(&bus);
         effects
             .push(format!("its topic {} stays at instance {}, with the events", bus.topic.topic, bus.topic.instance));
     }
@@ -171,6 +171,7 @@ async fn decide(
     let reader = match (id, target) {
         (ObjectId::Rule(rule), Some(target)) => ReaderId::Target { rule, target },
         (ObjectId::Source(source), None) => ReaderId::Source(source),
+        (ObjectId::Stream(stream), None) => ReaderId::Stream(stream),
         _ => {
             return Err(Error::field(
                 ErrorCode::InvalidRequest,

@@ -24,6 +24,10 @@ impl Cluster for Group {
         async move { Group::propose(&cluster, command).await.map_err(|error| not_done(&cluster, &error)) }.boxed()
     }
 
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        self.read_barrier().map(drop).boxed()
+    }
+
     fn backup(&self, stale: bool) -> BoxFuture<'static, Result<Backup, NoBackup>> {
         let cluster = self.clone();
         async move {

@@ -182,7 +182,7 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
     .concat();
     // Health checks can also use HEAD.
     let served = sources.matches(".route(web::").count() - sources.matches(".route(web::head()").count();
-    // Five routes stand once for all objects of buses, and one for both decisions.
-    let served = served + 5 * (crate::buses::objects::Noun::ALL.len() - 1) + 1;
+    // Five routes stand once for all objects of buses, and one for the three decisions.
+    let served = served + 5 * (crate::buses::objects::Noun::ALL.len() - 1) + 2;
     assert_eq!(served, wanted.len(), "the page has {wanted:?}");
 }

@@ -390,12 +390,14 @@ fn objects<T: JsonSchema>(book: &mut Book, path: &str, name: &str) {
 fn buses(book: &mut Book) {
     objects::<PutBus>(book, "/v1/buses", "NAME");
     objects::<PutSource>(book, "/v1/sources", "NAME");
+    objects::<causeway_api::event_stream::PutEventStream>(book, "/v1/event-streams", "NAME");
     objects::<PutRule>(book, "/v1/rules", "BUS/NAME");
     objects::<PutConnection>(book, "/v1/connections", "NAME");
     objects::<PutDestination>(book, "/v1/destinations", "NAME");
     objects::<PutSecret>(book, "/v1/secrets", "NAME");
     for (request, parts) in [
         ("POST /v1/rules/BUS/NAME:decide", book.change::<Decide>()),
+        ("POST /v1/event-streams/NAME:decide", book.change::<Decide>()),
         ("POST /v1/sources/NAME:decide", book.change::<Decide>()),
         ("POST /v1/buses/NAME:replay", book.change::<StartReplay>()),
         ("POST /v1/buses/NAME:cancel-replay", book.change::<CancelReplay>()),

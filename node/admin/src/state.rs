@@ -57,6 +57,9 @@ pub trait Cluster: Membership {
     /// includes it.
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Outcome, ProposeError>>;
 
+    /// Completes when the view includes everything that was committed before, or that cannot be confirmed.
+    fn catch_up(&self) -> BoxFuture<'_, ()>;
+
     /// Raft status as known by this node. The caller fills in `nodes` from the state.
     fn raft(&self) -> RaftStatus;
 

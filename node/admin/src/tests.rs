@@ -92,6 +92,10 @@ impl Membership for FakeCluster {
 }
 
 impl Cluster for FakeCluster {
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Outcome, ProposeError>> {
         let down = self.down.lock().unwrap().clone();
         let answer = match down {

@@ -5,6 +5,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::{Name, plain};
 use causeway_core::run_state::RunState;
+use causeway_core::stream::Durability;
 use serde::{Deserialize, Serialize};
 
 use crate::change::is_default;
@@ -32,6 +33,9 @@ pub struct PutBus {
     /// Whether the answer to each delivery is recorded; true when left out.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub traces: bool,
+    /// The acknowledgement that its events need, and what its targets write to RocketMQ; `confirmed` when left out.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub durability: Durability,
     /// Its description.
     #[serde(default, skip_serializing_if = "is_default")]
     pub description: String,
@@ -42,7 +46,15 @@ impl PutBus {
     #[must_use]
     pub fn new(name: &str, instance: &str) -> Self {
         let (name, instance) = (name.to_owned(), instance.to_owned());
-        Self { name, instance, topic: None, queues: usual_queues(), traces: true, description: String::new() }
+        Self {
+            name,
+            instance,
+            topic: None,
+            queues: usual_queues(),
+            traces: true,
+            durability: Durability::default(),
+            description: String::new(),
+        }
     }
 
     /// The topic of a bus with this name if it names none. Different names give different topics.
@@ -134,6 +146,12 @@ pub struct ReaderStatus {
     pub replay_events: Option<u64>,
     /// Its totals.
     pub counts: Counts,
+    /// True for an event stream. `bus` then repeats its name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_event_stream: bool,
+    /// The instance at which it reads, which follows a link; none if it reads no RocketMQ topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<Name>,
 }
 
 /// The events at which a target or source has stopped.

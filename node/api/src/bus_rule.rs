@@ -57,8 +57,9 @@ impl PutRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TargetSettings {
-    /// Unique in its rule. A target keeps its position for as long as it keeps its id.
-    #[serde(deserialize_with = "crate::json_text::required")]
+    /// Unique in its rule. A target keeps its position for as long as it keeps its id. That of an event
+    /// stream needs none.
+    #[serde(default, skip_serializing_if = "is_default", deserialize_with = "crate::json_text::required")]
     pub id: String,
     /// `http`, `rocketmq`, `kafka`, `postgresql` ...: `docs/guides/targets.md` lists them with their parameters.
     #[serde(rename = "type")]

@@ -25,6 +25,7 @@ pub mod drift;
 pub mod drill;
 pub mod error;
 pub mod error_pages;
+pub mod event_stream;
 pub mod expected;
 pub mod failover_rule;
 pub mod failure;

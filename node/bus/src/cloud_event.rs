@@ -11,8 +11,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
+use causeway_core::provenance::REASON_PROPERTY;
 use causeway_rocketmq::wire::properties;
 use causeway_rules::event::rfc3339;
+use causeway_runtime::readers::cause::one_line;
 use causeway_targets::Event;
 use causeway_targets::event::{HOPS, PARTITION_KEY, REPLAY, for_each_member, string};
 use serde::de::IgnoredAny;
@@ -57,6 +59,12 @@ pub struct Stamp {
 }
 
 impl Stamp {
+    /// For events that pass no bus.
+    pub(crate) fn of_stream(now: Timestamp) -> Self {
+        let now = quoted(&rfc3339(now.0).unwrap_or_default());
+        Self { members: format!("\"aliyunpublishtime\":{now}"), now }
+    }
+
     pub(crate) fn new(bus: &Name, Account { region, id }: &Account, sender: Option<IpAddr>, now: Timestamp) -> Self {
         let now = quoted(&rfc3339(now.0).unwrap_or_default());
         let mut members = format!(
@@ -77,7 +85,9 @@ pub struct NewEvent {
     kind: String,
     /// Hash of its order key.
     pub(crate) hash: u64,
-    text: Bytes,
+    pub(crate) text: Bytes,
+    /// Set if it has no body and stands for an event that cannot be carried. Targets give it up for this reason.
+    pub(crate) refused: Option<String>,
 }
 
 /// Reason why an event is not taken.
@@ -196,6 +206,7 @@ impl NewEvent {
             kind: attribute("type").into_owned(),
             hash: hash(key.unwrap_or_else(|| attribute("source")).as_bytes()),
             text: text.into(),
+            refused: None,
         }
     }
 
@@ -208,12 +219,29 @@ impl NewEvent {
         Ok(Self::write(&members, stamp))
     }
 
+    /// The same event of a source without the body of its message, which names where that is.
+    pub(crate) fn without_body(&self, why: &str) -> Option<Self> {
+        let object = |members: Members<'_>| {
+            format!(
+                "{{{}}}",
+                members.iter().map(|(name, value)| format!("{}:{value}", quoted(name))).collect::<Vec<_>>().join(",")
+            )
+        };
+        let mut members = split(str::from_utf8(&self.text).ok()?).ok()?;
+        let (_, data) = members.iter_mut().find(|(name, _)| name == "data")?;
+        let mut kept = split(data).ok()?;
+        kept.retain(|(name, _)| !name.starts_with("body") && !name.starts_with("value"));
+        *data = object(kept).into();
+        Some(Self { text: object(members).into(), refused: Some(one_line(why)), ..self.clone() })
+    }
+
     /// The message on the bus: the type is its tag, and the id its key.
     pub(crate) fn message(&self) -> Message {
         let mut own = BytesMut::with_capacity(self.id.len() + self.kind.len() + 12);
         // Neither is empty or has a control character.
         let _ = properties::append("KEYS", index_key(&self.id).as_bytes(), &mut own);
         let _ = properties::append("TAGS", self.kind.as_bytes(), &mut own);
+        let _ = properties::append(REASON_PROPERTY, self.refused.as_deref().unwrap_or_default().as_bytes(), &mut own);
         Message { body: self.text.clone(), properties: own.freeze(), hash: self.hash }
     }
 }

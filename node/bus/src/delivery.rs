@@ -10,35 +10,38 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use causeway_core::bus::{BusSpec, Position, Replay, RuleId, RuleSpec, Skip, TargetSpec};
+use causeway_core::bus::{BusSpec, Position, Skip, TargetSpec};
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
+use causeway_core::name::Name;
+use causeway_core::provenance::REASON_PROPERTY;
+use causeway_replication::read::cursor::behind;
 use causeway_replication::request_error::RequestError;
-use causeway_rocketmq::Queue;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rules::pattern::Pattern;
+use causeway_runtime::readers::feed::Page;
+use causeway_runtime::readers::queue::{self, Part, QueueReader};
+use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
+use causeway_runtime::readers::topic::follow;
 use causeway_targets::{Event, Target};
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, unfold};
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
 use self::pacing::Pacer;
+use crate::cloud_event::NewEvent;
 use crate::open::{self, Opened};
-use crate::queue::{self, Page, QueueReader};
-use crate::run::{Ended, Run, WHOLE, waits};
-use crate::topics::name_of;
 use crate::trace::Recorder;
+use crate::writer::Writer;
 
-/// Bytes that one queue reads ahead, and all queues of the node together. Beyond that, each queue holds one page, so
-/// that targets which wait take nothing from the others.
+/// Bytes that one queue reads ahead: usually, and while the node is short of memory.
 const QUEUE_BYTES: usize = 2 << 20;
-const NODE_BYTES: usize = 128 << 20;
+const FEW_BYTES: usize = 64 << 10;
 /// Memory of an entry besides its event, in bytes.
 const ENTRY_BYTES: usize = 128;
 /// Batches of a queue that may be begun for each request in flight. The others go on while some wait for a retry.
@@ -47,9 +50,9 @@ const BATCHES_PER_REQUEST: usize = 32;
 const SECRET_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all queues of a target share.
-struct Delivery<'r> {
+pub(crate) struct Delivery<'r> {
     run: &'r Run,
-    bus: &'r BusSpec,
+    pub(crate) writer: Arc<Writer>,
     spec: &'r TargetSpec,
     pattern: Pattern,
     target: Box<dyn Target>,
@@ -57,7 +60,8 @@ struct Delivery<'r> {
     secrets: Vec<Zeroizing<String>>,
     requests: Semaphore,
     pacer: Pacer,
-    recorder: Recorder,
+    /// None if deliveries are not recorded.
+    recorder: Option<Recorder>,
 }
 
 /// One step in a queue.
@@ -65,7 +69,18 @@ struct Entry {
     content: Content,
     bytes: usize,
     after: Position,
+    /// Keeps the page of an event in the node's budget.
+    page: Option<Arc<Page>>,
 }
+
+impl Entry {
+    fn new(content: Content, after: Position) -> Self {
+        Self { content, bytes: 0, after, page: None }
+    }
+}
+
+/// An event, or its text and the reason why it is none.
+type Parsed = Result<Event, (Bytes, String)>;
 
 enum Content {
     /// Messages that the pattern left out, if any.
@@ -77,8 +92,11 @@ enum Content {
 /// A message that has to be delivered.
 struct Pending {
     offset: i64,
-    /// The event, or its text and the reason why it cannot be delivered.
-    event: Result<Event, (Bytes, String)>,
+    event: Parsed,
+    /// Set if the event stands for one that its bus could not store.
+    refused: Option<String>,
+    /// Queue and offset of the original, if the message is a copy.
+    original: Option<(String, i64)>,
     retries: u32,
 }
 
@@ -97,73 +115,91 @@ struct Unfinished {
     stop: Option<(i64, Option<String>, String)>,
 }
 
-pub(crate) async fn run(run: &Run, bus: &BusSpec, rule: &RuleSpec, spec: &TargetSpec) -> Result<(), Ended> {
-    let mut waits = waits();
-    let (pattern, Opened { target, secrets }) = loop {
-        let pattern = Pattern::compile_for_bus(&rule.pattern)
-            .map_err(|_| RequestError::new(ErrorCode::InvalidFilter, "this build cannot read the rule's pattern"));
-        match pattern.and_then(|pattern| Ok((pattern, open::for_run(&run.buses, &rule.id, &spec.id)?))) {
-            Ok(opened) => break opened,
-            Err(error) => run.back_off(WHOLE, &error, &mut waits).await?,
-        }
-    };
-    let delivery = Delivery {
-        run,
-        bus,
-        spec,
-        pattern,
-        requests: Semaphore::new(usize::try_from(spec.concurrency.max(1)).unwrap_or(1)),
-        pacer: Pacer::new(target.interval(), spec.events_per_second),
-        recorder: Recorder::new(bus, &rule.id.name, &spec.id, open::hide_secrets(&secrets, &target.place())),
-        target,
-        secrets,
-    };
-    let delivery = &delivery;
-    let live = queue::follow(run, &bus.topic, |queue| {
-        let name = name_of(&queue);
-        let lane = Lane { queue: name.clone(), name, replay: None };
-        delivery.deliver_queue(QueueReader::live(run, &bus.topic, queue), lane).boxed()
-    });
-    let replays: Vec<_> = run.reader.replay.iter().flat_map(|replay| delivery.replays(replay)).collect();
-    tokio::select! {
-        _ = futures::future::join(live, join_all(replays)) => {}
-        () = delivery.recorder.keep(&run.buses) => {}
-        () = delivery.watch_secrets(&rule.id) => {}
-    }
-    delivery.recorder.flush(&run.buses).await;
-    Ok(())
-}
-
-impl Delivery<'_> {
-    fn replays(&self, replay: &Replay) -> Vec<impl Future<Output = ()>> {
-        let read = |(name, span): (&String, &Range<i64>)| {
-            let (broker, id) = name.rsplit_once('/')?;
-            let queue =
-                Queue { topic: self.bus.topic.topic.as_str().into(), broker: broker.into(), id: id.parse().ok()? };
-            let reader = QueueReader::replay(self.run, &self.bus.topic, queue, replay.lane(name), span);
-            let lane = Lane { name: reader.lane().to_owned(), queue: name.clone(), replay: Some(replay.number) };
-            Some(self.deliver_queue(reader, lane))
+impl<'r> Delivery<'r> {
+    /// Waits until the target can be created.
+    pub(crate) async fn open(
+        run: &'r Run,
+        writer: Arc<Writer>,
+        pattern: &str,
+        spec: &'r TargetSpec,
+    ) -> Result<Self, Ended> {
+        let mut waits = waits();
+        let (pattern, Opened { target, secrets }) = loop {
+            let pattern = Pattern::compile_for_bus(pattern)
+                .map_err(|_| RequestError::new(ErrorCode::InvalidFilter, "this build cannot read the rule's pattern"));
+            match pattern.and_then(|pattern| Ok((pattern, open::for_run(&writer, &run.id)?))) {
+                Ok(opened) => break opened,
+                Err(error) => run.back_off(WHOLE, &error, &mut waits).await?,
+            }
         };
-        replay.spans.iter().filter_map(read).collect()
+        run.clear(WHOLE);
+        let requests = Semaphore::new(usize::try_from(spec.concurrency.max(1)).unwrap_or(1));
+        let pacer = Pacer::new(target.interval(), spec.events_per_second);
+        Ok(Self { run, writer, spec, pattern, target, secrets, requests, pacer, recorder: None })
+    }
+
+    /// Records the attempts, if the bus asks for that.
+    pub(crate) fn recording(self, bus: &Arc<BusSpec>, rule: &Name) -> Self {
+        let place = open::hide_secrets(&self.secrets, &self.target.place());
+        Self { recorder: bus.traces.then(|| Recorder::new(bus, rule, &self.spec.id, place)), ..self }
+    }
+
+    /// Writes records and watches secrets for as long as `reading` lasts.
+    pub(crate) async fn during<T>(&self, reading: impl Future<Output = T>) -> T {
+        let recording = join_all(self.recorder.iter().map(|recorder| recorder.keep(&self.writer)));
+        let beside = futures::future::join(recording, self.watch_secrets()).then(|_| std::future::pending());
+        let result = futures::future::select(pin!(reading), pin!(beside)).await.factor_first().0;
+        join_all(self.recorder.iter().map(|recorder| recorder.flush(&self.writer))).await;
+        result
+    }
+
+    /// Delivers the events in the topic of the run.
+    pub(crate) async fn read_bus(&self) -> Result<(), Ended> {
+        follow(self.run, async |reader: QueueReader<'r>| {
+            let replay = if let queue::Lane::Replay(number) = reader.lane { Some(number) } else { None };
+            let lane = Lane { name: reader.name.clone(), queue: reader.queue.1.to_string(), replay };
+            let parts = unfold(reader, |mut reader| async move { Some((reader.next().await?, reader)) });
+            self.deliver_queue(parts.map(|part| self.entries(&part, replay)), &lane).await;
+        })
+        .await;
+        Ok(())
+    }
+
+    /// Delivers what a source has read in one queue: a gap, or events with their offsets.
+    pub(crate) async fn deliver_made(
+        &self,
+        queue: &str,
+        missing: Option<Range<i64>>,
+        events: Vec<(i64, NewEvent)>,
+        after: Position,
+    ) -> Result<(), Ended> {
+        let made = events.into_iter().map(|(offset, event)| {
+            let parsed = Event::read(&event.text).map_err(|why| (event.text.clone(), why));
+            let pending =
+                self.matching(offset, &parsed, None).map(|pending| Pending { refused: event.refused, ..pending });
+            Entry::new(pending.map_or(Content::Filtered(1), Content::Event), Position::at(offset + 1))
+        });
+        let entries = made.chain([Entry::new(missing.map_or(Content::Filtered(0), Content::Missing), after)]).collect();
+        let lane = Lane { name: queue.to_owned(), queue: queue.to_owned(), replay: None };
+        self.deliver_queue(futures::stream::iter([entries]), &lane).await;
+        self.run.may_send()
     }
 
     /// Ends the run when a secret has another value, so that the next run uses it. Never returns.
-    async fn watch_secrets(&self, rule: &RuleId) {
+    async fn watch_secrets(&self) {
         loop {
             tokio::time::sleep(SECRET_INTERVAL).await;
             if !self.secrets.is_empty()
-                && open::for_run(&self.run.buses, rule, &self.spec.id).is_ok_and(|now| now.secrets != self.secrets)
+                && open::for_run(&self.writer, &self.run.id).is_ok_and(|now| now.secrets != self.secrets)
             {
                 self.run.end.stop();
             }
         }
     }
 
-    async fn deliver_queue(&self, reader: QueueReader<'_>, lane: Lane) {
-        let lane = &lane;
-        let mut pages = pin!(unfold(reader, |mut reader| async move { Some((reader.next().await?, reader)) }));
-        let (mut waiting, mut begun) = (VecDeque::new(), FuturesOrdered::new());
-        let mut held = Held { queue: 0, node: Arc::clone(&self.run.held) };
+    async fn deliver_queue(&self, pages: impl Stream<Item = Vec<Entry>>, lane: &Lane) {
+        let (mut pages, mut waiting, mut begun, mut held) = (pin!(pages), VecDeque::new(), FuturesOrdered::new(), 0);
+        let limit = || if self.run.feeds.budget.is_scarce() { FEW_BYTES } else { QUEUE_BYTES };
         let window = match usize::try_from(self.spec.concurrency) {
             Ok(several @ 2..) => several * BATCHES_PER_REQUEST,
             _ => 1,
@@ -176,14 +212,14 @@ impl Delivery<'_> {
             tokio::select! {
                 biased;
                 Some((bytes, result)) = begun.next() => {
-                    held.release(bytes);
+                    held -= bytes;
                     match result {
                         Ok(after) => self.run.advance(&lane.name, after),
                         Err(unfinished) => return self.end_at(lane, unfinished),
                     }
                 }
-                page = pages.next(), if has_pages && held.has_room() => match page {
-                    Some(page) => self.select(lane, page, &mut waiting, &mut held),
+                page = pages.next(), if has_pages && held < limit() => match page {
+                    Some(page) => held += page.into_iter().map(|entry| push(&mut waiting, entry)).sum::<usize>(),
                     None => has_pages = false,
                 },
                 else => return,
@@ -204,37 +240,42 @@ impl Delivery<'_> {
         }
     }
 
-    /// Applies the pattern to a page.
-    fn select(&self, lane: &Lane, page: Page, waiting: &mut VecDeque<Entry>, held: &mut Held) {
-        let mut push = |content, bytes: usize, after| match (waiting.back_mut(), content) {
-            (Some(Entry { content: Content::Filtered(before), after: end, .. }), Content::Filtered(more)) => {
-                (*before, *end) = (*before + more, after);
-            }
-            (_, content) => {
-                held.take(bytes + ENTRY_BYTES);
-                waiting.push_back(Entry { content, bytes: bytes + ENTRY_BYTES, after });
-            }
+    /// Applies the pattern to a part of a bus. The first target that reads a page parses it for all.
+    fn entries(&self, part: &Part, replay: Option<u64>) -> Vec<Entry> {
+        let parse = |record: &Record| {
+            crate::history::event_of(record).map_err(|why| (Bytes::copy_from_slice(&record.body), why))
         };
-        for record in &page.records {
-            match self.matching(record, lane.replay) {
-                Some(event) => {
-                    let pending = Pending { offset: record.queue_offset, event, retries: 0 };
-                    push(Content::Event(pending), record.body.len(), queue::behind(record));
-                }
-                None => push(Content::Filtered(1), 0, queue::behind(record)),
-            }
+        let shared = part
+            .page
+            .as_ref()
+            .and_then(|page| page.parsed(|records| records.iter().map(parse).collect::<Vec<Parsed>>()));
+        let entries = part.records().map(|(index, record)| {
+            let parsed = shared.and_then(|shared| shared.get(index).cloned()).unwrap_or_else(|| parse(record));
+            let pending = self.matching(record.queue_offset, &parsed, replay).map(|pending| Pending {
+                refused: record.property(REASON_PROPERTY).map(|why| String::from_utf8_lossy(why).into_owned()),
+                original: crate::trace::original_of(record),
+                ..pending
+            });
+            Entry::new(pending.map_or(Content::Filtered(1), Content::Event), behind(record))
+        });
+        let mut entries: Vec<Entry> = entries.collect();
+        if let Some((last, page)) =
+            entries.iter_mut().rfind(|entry| matches!(entry.content, Content::Event(_))).zip(part.page.as_ref())
+        {
+            (last.bytes, last.page) = (page.bytes, Some(Arc::clone(page)));
         }
-        if page.records.is_empty() {
-            push(page.missing.map_or(Content::Filtered(0), Content::Missing), 0, page.after);
-        }
+        entries.push(Entry::new(part.missing.clone().map_or(Content::Filtered(0), Content::Missing), part.after));
+        entries
     }
 
-    fn matching(&self, record: &Record, replay: Option<u64>) -> Option<Result<Event, (Bytes, String)>> {
-        let tested = crate::history::event_of(record).and_then(|event| {
-            let event = replay.map_or_else(|| event.clone(), |number| event.replayed(number));
-            Ok(self.pattern.matches(&event).map_err(|error| error.to_string())?.then_some(event))
+    /// None if the pattern leaves the event out.
+    fn matching(&self, offset: i64, parsed: &Parsed, replay: Option<u64>) -> Option<Pending> {
+        let tested = parsed.clone().and_then(|event| {
+            let event = if let Some(number) = replay { event.replayed(number) } else { event };
+            let failed = |error: String| (Bytes::copy_from_slice(event.text().as_bytes()), error);
+            Ok(self.pattern.matches(&event).map_err(|error| failed(error.to_string()))?.then_some(event))
         });
-        tested.map_err(|why| (Bytes::copy_from_slice(&record.body), why)).transpose()
+        Some(Pending { offset, event: tested.transpose()?, refused: None, original: None, retries: 0 })
     }
 
     /// Takes entries up to the size of a batch. A gap is a batch of its own.
@@ -259,8 +300,9 @@ impl Delivery<'_> {
     /// Returns the bytes that the batch held, and the position behind it.
     async fn deliver_batch(&self, lane: &Lane, batch: Vec<Entry>) -> (usize, Result<Position, Unfinished>) {
         let (mut bytes, mut after, mut filtered) = (0, Position::at(0), 0);
-        let mut pending = Vec::with_capacity(batch.len());
+        let (mut pending, mut pages) = (Vec::with_capacity(batch.len()), Vec::new());
         for entry in batch {
+            pages.extend(entry.page);
             (bytes, after) = (bytes + entry.bytes, entry.after);
             match entry.content {
                 Content::Filtered(count) => filtered += count,
@@ -280,30 +322,15 @@ impl Delivery<'_> {
     }
 }
 
-/// Bytes that a queue has read and not delivered.
-struct Held {
-    queue: usize,
-    node: Arc<AtomicUsize>,
-}
-
-impl Held {
-    fn has_room(&self) -> bool {
-        self.queue == 0 || (self.queue < QUEUE_BYTES && self.node.load(Ordering::Relaxed) < NODE_BYTES)
+/// Appends an entry, and returns the bytes that it adds. Messages that are left out in a row share one.
+fn push(waiting: &mut VecDeque<Entry>, entry: Entry) -> usize {
+    if let (Some(Entry { content: Content::Filtered(before), after, .. }), Content::Filtered(more)) =
+        (waiting.back_mut(), &entry.content)
+    {
+        (*before, *after) = (*before + more, entry.after);
+        return 0;
     }
-
-    fn take(&mut self, bytes: usize) {
-        self.queue += bytes;
-        self.node.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    fn release(&mut self, bytes: usize) {
-        self.queue -= bytes;
-        self.node.fetch_sub(bytes, Ordering::Relaxed);
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        self.release(self.queue);
-    }
+    let bytes = entry.bytes + ENTRY_BYTES;
+    waiting.push_back(Entry { bytes, ..entry });
+    bytes
 }

@@ -9,6 +9,7 @@ use causeway_api::bus_event::{EventQuery, EventView};
 use causeway_core::bus::{BusSpec, Offsets, Replay};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
+use causeway_core::topic::Endpoint;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::compression::decompress;
@@ -24,8 +25,8 @@ use crate::topics::name_of;
 const USUAL_SPAN: i64 = 10 * 60_000;
 /// Maximum number of messages that one request reads.
 const MAXIMUM_READ: usize = 10_000;
-/// Maximum size of a message that another producer has compressed, in bytes.
-const LARGEST_BODY: usize = 4 << 20;
+/// Maximum size of a message that was compressed, in bytes.
+const LARGEST_BODY: usize = 64 << 20;
 
 pub(crate) fn event_of(record: &Record) -> Result<Event, String> {
     Event::read(&decompress(record.sys_flag, &record.body, LARGEST_BODY).map_err(|error| error.to_string())?)
@@ -66,12 +67,12 @@ impl Buses {
     /// A request failed.
     pub async fn replay_of(
         &self,
-        bus: &BusSpec,
+        topic: &Endpoint,
         from: Timestamp,
         until: Option<Timestamp>,
     ) -> Result<Replay, RequestError> {
-        let first = self.topics.offsets(&bus.topic, Some(from)).await?;
-        let ends = self.topics.offsets(&bus.topic, until).await?;
+        let first = self.topics.offsets(topic, Some(from)).await?;
+        let ends = self.topics.offsets(topic, until).await?;
         let span = |(queue, start): (String, i64)| {
             Some((queue.clone(), start..*ends.get(&queue).filter(|end| start < **end)?))
         };
@@ -90,6 +91,7 @@ impl Buses {
         pattern: &Pattern,
         limit: usize,
     ) -> Result<List<EventView>, RequestError> {
+        let bus = &self.at_primary(bus);
         let starts = match &query.after {
             Some(text) => parse_next(text).ok_or_else(|| {
                 RequestError::new(ErrorCode::InvalidRequest, "this is not the next page of an earlier answer")

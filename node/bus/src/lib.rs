@@ -1,32 +1,31 @@
-//! Event buses on RocketMQ topics.
+//! Event buses on RocketMQ topics, and event streams: one source and one target without a bus.
 //!
 //! ```text
 //! programs, webhooks --put--> bus topic <--read-- target: pattern > deliver > retry > dead letter
 //! sources ------------put-->            <--read-- target ...
 //! ```
 //!
-//! Each target reads the topic by itself, from a position of its own, so a slow one delays no other. Delivery is at
-//! least once: a position is committed after its events are delivered.
+//! Each target has a position of its own, so a slow one delays no other. Delivery is at least once: a position is
+//! committed after its events are delivered. `causeway_runtime::readers` reads the topics and keeps the positions.
 //!
-//! Reading order: [`cloud_event`] (what is stored), [`topics`] (writing), [`supervisor`] (which readers run here),
-//! `run` and `queue` (reading), `delivery` (a target), [`source`], [`trace`], [`settings`] (requests to objects).
+//! Reading order: [`cloud_event`] (what is stored), `writer` and [`topics`] (writing), `work` (what a run does),
+//! `delivery` (a target), [`source`], [`trace`], [`settings`] (requests to objects).
 
 pub mod cloud_event;
 pub mod credentials;
 mod delivery;
 pub mod history;
 mod open;
-mod queue;
 mod rocketmq_target;
-mod run;
 pub mod settings;
 pub mod source;
 pub mod status;
-pub mod supervisor;
 #[cfg(test)]
 mod tests;
 pub mod topics;
 pub mod trace;
+mod work;
+mod writer;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -71,9 +70,14 @@ impl Buses {
     }
 
     /// Stores events on a bus, and returns a result for each. Events with the same order key stay in order.
-    pub async fn put(&self, bus: &BusSpec, events: &[NewEvent]) -> Vec<Written> {
-        let messages: Vec<_> = events.iter().map(NewEvent::message).collect();
-        self.topics.write(&bus.topic, bus.queues, &messages).await
+    pub async fn put(self: &Arc<Self>, bus: &BusSpec, events: &[NewEvent]) -> Vec<Written> {
+        writer::Writer::new(self, None, bus.extensions.durability).put(bus, events).await
+    }
+
+    /// A bus with the topic that it uses now.
+    #[must_use]
+    pub fn at_primary(&self, bus: &BusSpec) -> BusSpec {
+        BusSpec { topic: self.view().primary_of(&bus.topic), ..bus.clone() }
     }
 }
 
@@ -109,10 +113,4 @@ impl Account {
     pub fn source_arn(&self, bus: &Name, source: &Name) -> String {
         format!("{}/eventsource/{source}", self.bus_arn(bus))
     }
-}
-
-/// Makes a foreign text fit for a status, a log line and a trace: one line of limited length.
-fn one_line(text: &str) -> String {
-    const MAXIMUM_CHARACTERS: usize = 400;
-    text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).take(MAXIMUM_CHARACTERS).collect()
 }

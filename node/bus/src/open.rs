@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use causeway_core::bus::{Catalog, ObjectId, Parameter, RuleId, Setting, TargetSpec};
+use causeway_core::bus::{Catalog, ObjectId, Parameter, ReaderId, Setting, TargetSpec};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
@@ -17,6 +17,7 @@ use causeway_targets::parameters::{Fault, Parameters, Value};
 use zeroize::Zeroizing;
 
 use crate::credentials::{PART_PREFIX, Texts};
+use crate::writer::Writer;
 use crate::{Buses, rocketmq_target};
 
 /// A shorter part of a credential, in bytes, is found in any text.
@@ -153,9 +154,9 @@ pub(crate) fn not_built(kind: &str) -> Fault {
     Fault { code: ErrorCode::InvalidRequest, parameter: String::new(), message }
 }
 
-pub(crate) fn target(buses: &Arc<Buses>, catalog: &Catalog, spec: &TargetSpec) -> Result<Opened, Vec<Fault>> {
+pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec) -> Result<Opened, Vec<Fault>> {
     let kind = Kind::named(&spec.kind).ok_or_else(|| vec![not_built(&spec.kind)])?;
-    let mut revealed = Revealed::new(buses, catalog);
+    let mut revealed = Revealed::new(&writer.buses, catalog);
     revealed.add(kind, &spec.parameters);
     let mut bus = None;
     match &spec.uses {
@@ -177,20 +178,20 @@ pub(crate) fn target(buses: &Arc<Buses>, catalog: &Catalog, spec: &TargetSpec) -
     let opened = match kind.driver {
         Driver::Here { open, .. } => revealed.read(open),
         Driver::Rocketmq => {
-            revealed.read(|parameters| rocketmq_target::open_topic(buses, spec.topic.as_ref()?, parameters))
+            revealed.read(|parameters| rocketmq_target::open_topic(writer, spec.topic.as_ref()?, parameters))
         }
-        Driver::Bus => revealed.read(|parameters| Some(rocketmq_target::open_bus(buses, bus?, parameters))),
+        Driver::Bus => revealed.read(|parameters| Some(rocketmq_target::open_bus(writer, bus?, parameters))),
         Driver::NotBuilt => Err(vec![not_built(kind.name)]),
     };
     opened.map(|(target, secrets)| Opened { target, secrets })
 }
 
 /// Takes the settings from the current state: a new sealing key changes them without a restart.
-pub(crate) fn for_run(buses: &Arc<Buses>, rule: &RuleId, id: &str) -> Result<Opened, RequestError> {
-    let catalog = Arc::clone(&buses.view().catalog);
-    let spec = catalog.rules.get(rule).and_then(|rule| rule.spec.target(id));
+pub(crate) fn for_run(writer: &Arc<Writer>, reader: &ReaderId) -> Result<Opened, RequestError> {
+    let catalog = Arc::clone(&writer.buses.view().catalog);
+    let spec = catalog.target_of(reader);
     let spec = spec.ok_or_else(|| RequestError::new(ErrorCode::NoSuchObject, "the target is deleted"))?;
-    target(buses, &catalog, spec).map_err(first_fault)
+    target(writer, &catalog, spec).map_err(first_fault)
 }
 
 /// Replaces secrets in a text of a target by the mask, and makes it one line.
@@ -199,7 +200,9 @@ pub(crate) fn hide_secrets(secrets: &[Zeroizing<String>], text: &str) -> String 
     let addresses = secrets.iter().filter(|secret| secret.starts_with("http"));
     let parts = addresses.flat_map(|url| url.split(['/', '?', '&', '=']).skip(3)).filter(|part| part.len() >= 12);
     let secrets = secrets.iter().map(|secret| secret.as_str()).filter(|secret| !secret.is_empty());
-    crate::one_line(&secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)))
+    causeway_runtime::readers::cause::one_line(
+        &secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)),
+    )
 }
 
 pub(crate) fn first_fault(faults: Vec<Fault>) -> RequestError {

@@ -14,9 +14,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
 
-use crate::Buses;
 use crate::cloud_event::{NewEvent, index_key, next_hop};
 use crate::topics::{Message, NotWritten, Written, hash};
+use crate::writer::Writer;
 
 /// Queues on each master of a topic that a target creates.
 pub(crate) const QUEUES: u32 = 4;
@@ -29,14 +29,18 @@ const LIMITS: Limits = Limits { body_bytes: 4 << 20, properties_bytes: 30 * 1024
 const BATCH_SIZE: usize = 1_000;
 
 struct TopicTarget {
-    buses: Arc<Buses>,
+    writer: Arc<Writer>,
     topic: Endpoint,
     body: Expression,
     /// Everything but the body.
     transform: Transform,
 }
 
-pub(crate) fn open_topic(buses: &Arc<Buses>, topic: &Endpoint, parameters: &mut Parameters) -> Option<Box<dyn Target>> {
+pub(crate) fn open_topic(
+    writer: &Arc<Writer>,
+    topic: &Endpoint,
+    parameters: &mut Parameters,
+) -> Option<Box<dyn Target>> {
     let body = parameters.body("body");
     let specification = Specification {
         body: None,
@@ -47,7 +51,7 @@ pub(crate) fn open_topic(buses: &Arc<Buses>, topic: &Endpoint, parameters: &mut 
     };
     match Transform::parse(&specification, LIMITS) {
         Ok(transform) => {
-            Some(Box::new(TopicTarget { buses: Arc::clone(buses), topic: topic.clone(), body, transform }))
+            Some(Box::new(TopicTarget { writer: Arc::clone(writer), topic: topic.clone(), body, transform }))
         }
         Err(faults) => {
             for fault in faults {
@@ -118,7 +122,7 @@ impl Target for TopicTarget {
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {
         async move {
             match prepare(events, |event| self.message(event)) {
-                Ok(messages) => outcomes(self.buses.topics.write(&self.topic, QUEUES, &messages).await),
+                Ok(messages) => outcomes(self.writer.write(&self.topic, QUEUES, &messages).await),
                 Err(outcomes) => outcomes,
             }
         }
@@ -127,15 +131,15 @@ impl Target for TopicTarget {
 }
 
 struct BusTarget {
-    buses: Arc<Buses>,
+    writer: Arc<Writer>,
     bus: Arc<BusSpec>,
 }
 
-pub(crate) fn open_bus(buses: &Arc<Buses>, bus: &Arc<BusSpec>, parameters: &mut Parameters) -> Box<dyn Target> {
+pub(crate) fn open_bus(writer: &Arc<Writer>, bus: &Arc<BusSpec>, parameters: &mut Parameters) -> Box<dyn Target> {
     if parameters.body("body") != Expression::original() {
         parameters.refuse("body", "a bus gets the event as it is: leave the body out, or write ORIGINAL");
     }
-    Box::new(BusTarget { buses: Arc::clone(buses), bus: Arc::clone(bus) })
+    Box::new(BusTarget { writer: Arc::clone(writer), bus: Arc::clone(bus) })
 }
 
 impl Target for BusTarget {
@@ -149,9 +153,9 @@ impl Target for BusTarget {
 
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {
         async move {
-            let stamp = self.buses.stamp(&self.bus, None);
+            let stamp = self.writer.buses.stamp(&self.bus, None);
             match prepare(events, |event| NewEvent::forward(event, &stamp)) {
-                Ok(events) => outcomes(self.buses.put(&self.bus, &events).await),
+                Ok(events) => outcomes(self.writer.put(&self.bus, &events).await),
                 Err(outcomes) => outcomes,
             }
         }

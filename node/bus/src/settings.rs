@@ -2,6 +2,7 @@
 //!
 //! Nothing here changes anything or opens a connection.
 
+mod event_stream;
 mod parameters;
 mod rule;
 mod source;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use causeway_api::SecretInput;
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutSecret};
-use causeway_core::bus::{BusSpec, ConnectionSpec, DestinationSpec, ObjectId, SecretSpec, Setting};
+use causeway_core::bus::{BusSpec, BusSpecExtensions, ConnectionSpec, DestinationSpec, ObjectId, SecretSpec, Setting};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
@@ -22,14 +23,17 @@ use causeway_replication::topic_name::{self, Access};
 use causeway_rocketmq::AllowRule;
 use causeway_runtime::secrets::parse_reference;
 use causeway_targets::kinds::{Driver, KINDS, Kind, Known, METHODS, Use};
-pub use causeway_targets::parameters::Fault;
 
-pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
-pub use self::rule::{shown_rule, shown_target};
-pub use self::source::shown_source;
 use crate::Buses;
 use crate::credentials::masked_url;
 use crate::open::{Revealed, not_built};
+
+pub use causeway_targets::parameters::Fault;
+
+pub use self::event_stream::shown_event_stream;
+pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
+pub use self::rule::{shown_rule, shown_target};
+pub use self::source::shown_source;
 
 const MAXIMUM_DESCRIPTION: usize = 1_024;
 const MAXIMUM_QUEUES: u32 = 64;
@@ -158,14 +162,14 @@ impl<'a> Checker<'a> {
         if !(1..=MAXIMUM_QUEUES).contains(&request.queues) {
             self.refuse("queues", format_args!("a bus has 1 to {MAXIMUM_QUEUES} queues"));
         }
-        let PutBus { queues, traces, .. } = *request;
+        let PutBus { queues, traces, durability, .. } = *request;
         self.end(name.zip(topic).map(|(name, topic)| BusSpec {
             name,
             description,
             topic,
             queues,
             traces,
-            extensions: Default::default(),
+            extensions: BusSpecExtensions { durability },
         }))
     }
 
@@ -299,7 +303,15 @@ fn shown_topic(view: &State, topic: &Endpoint) -> String {
 pub fn shown_bus(view: &State, bus: &BusSpec) -> PutBus {
     let usual = PutBus::new(bus.name.as_str(), bus.topic.instance.as_str());
     let (topic, description) = (Some(shown_topic(view, &bus.topic)), bus.description.clone());
-    PutBus { topic, queues: bus.queues, traces: bus.traces, description, ..usual }.normalized()
+    PutBus {
+        topic,
+        queues: bus.queues,
+        traces: bus.traces,
+        durability: bus.extensions.durability,
+        description,
+        ..usual
+    }
+    .normalized()
 }
 
 #[must_use]

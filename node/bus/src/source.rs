@@ -1,4 +1,4 @@
-//! Sources: make events from messages, requests and times, and store them on their bus.
+//! Sources: make events from messages, requests and times, and hand them to a bus or a target.
 
 #[cfg(feature = "kafka")]
 pub(crate) mod kafka;
@@ -7,45 +7,98 @@ pub(crate) mod schedule;
 pub mod webhook;
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use causeway_core::bus::{BusSpec, Offsets, Origin, Position, Skip, SourceSpec};
+use causeway_core::bus::{BusSpec, Offsets, Origin, Position, Skip};
+use causeway_core::name::Name;
 use causeway_core::rules::BodyFormat;
-use causeway_core::topic::StartPosition;
+use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_rules::event::rfc3339;
+use causeway_runtime::readers::run::{Ended, Run, waits};
 use causeway_targets::event::ENCODING_SUFFIX;
 use serde::de::IgnoredAny;
 
 use crate::Buses;
-use crate::cloud_event::{Members, NewEvent, quoted};
-use crate::run::{Ended, Run, waits};
+use crate::cloud_event::{Members, NewEvent, Stamp, quoted};
+use crate::delivery::Delivery;
 use crate::topics::NotWritten;
+use crate::writer::Writer;
 
-pub(crate) async fn run(run: &Run, bus: &BusSpec, source: &SourceSpec) -> Result<(), Ended> {
-    match &source.origin {
-        Origin::Rocketmq(origin) => rocketmq::run(run, bus, &source.name, origin).await,
-        Origin::Schedule(origin) => schedule::run(run, bus, &source.name, origin).await,
+/// Takes the events of a source.
+#[derive(Clone, Copy)]
+pub(crate) enum Outlet<'r> {
+    Bus(&'r Writer, &'r BusSpec),
+    /// The target of an event stream.
+    Target(&'r Delivery<'r>),
+}
+
+impl<'r> Outlet<'r> {
+    fn buses(self) -> &'r Buses {
+        match self {
+            Self::Bus(writer, _) => &writer.buses,
+            Self::Target(delivery) => &delivery.writer.buses,
+        }
+    }
+
+    fn stamp(self) -> Stamp {
+        match self {
+            Self::Bus(writer, bus) => writer.buses.stamp(bus, None),
+            Self::Target(_) => Stamp::of_stream(clock::now()),
+        }
+    }
+
+    /// The attribute `source`. In EventBridge, that of an event stream names the service.
+    fn source(self, name: &'r Name, service: &'r str) -> &'r str {
+        match self {
+            Self::Bus(..) => name.as_str(),
+            Self::Target(_) => service,
+        }
+    }
+
+    /// Takes the events of one queue, each with its offset, and advances to `after`.
+    async fn take(self, run: &Run, lane: &str, events: Vec<(i64, NewEvent)>, after: Position) -> Result<(), Ended> {
+        match self {
+            Self::Bus(writer, bus) => store(run, (writer, bus), lane, events, after).await,
+            Self::Target(delivery) => delivery.deliver_made(lane, None, events, after).await,
+        }
+    }
+
+    /// Passes messages that were gone before they were read, unless the target tolerates no errors.
+    async fn miss(self, run: &Run, lane: &str, offsets: Range<i64>) -> Result<(), Ended> {
+        match self {
+            Self::Bus(..) => run.note_missing(lane, &offsets),
+            Self::Target(delivery) => {
+                delivery.deliver_made(lane, Some(offsets.clone()), Vec::new(), Position::at(offsets.end)).await?
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &Origin) -> Result<(), Ended> {
+    match origin {
+        Origin::Rocketmq(origin) => rocketmq::run(run, outlet, name, origin).await,
+        Origin::Schedule(origin) => schedule::run(run, outlet, name, origin).await,
         #[cfg(feature = "kafka")]
-        Origin::Kafka(origin) => kafka::run(run, bus, &source.name, origin).await,
+        Origin::Kafka(origin) => kafka::run(run, outlet, name, origin).await,
         _ => {
             let fault = crate::open::not_built("kafka");
-            run.set_problem(crate::run::WHOLE, fault.code, &fault.message);
+            run.set_problem(causeway_runtime::readers::run::WHOLE, fault.code, &fault.message);
             run.unless_ended(std::future::pending()).await
         }
     }
 }
 
 impl Buses {
-    /// The ends of the queues at which a new source begins. Empty if it does not begin at the end.
+    /// The ends of the partitions at which a new Kafka source begins. Empty for another origin.
     ///
     /// # Errors
     /// A request failed.
-    pub async fn start_of(&self, source: &SourceSpec) -> Result<Offsets, RequestError> {
-        match &source.origin {
-            origin if origin.start() != StartPosition::Latest => Ok(Offsets::new()),
-            Origin::Rocketmq(origin) => self.topics.offsets(&origin.topic, None).await,
+    pub async fn kafka_ends(&self, origin: &Origin) -> Result<Offsets, RequestError> {
+        match origin {
             #[cfg(feature = "kafka")]
             Origin::Kafka(origin) => kafka::ends(self, origin).await,
             _ => Ok(Offsets::new()),
@@ -90,10 +143,10 @@ fn write_bytes(out: &mut String, name: &str, bytes: &[u8], format: Option<BodyFo
 }
 
 /// Stores the events of one queue, each with its offset, and advances to `after`. Waits for as long as the bus's
-/// instance is away. Stops the source at an event that is refused.
+/// instance is away. An event that is refused is stored without its body; if that fails too, the source stops.
 async fn store(
     run: &Run,
-    bus: &BusSpec,
+    (writer, bus): (&Writer, &BusSpec),
     lane: &str,
     events: Vec<(i64, NewEvent)>,
     after: Position,
@@ -102,7 +155,7 @@ async fn store(
     let (mut waits, key) = (waits(), format!("{lane}@bus"));
     while let Some(first) = offsets.first().copied() {
         run.may_send()?;
-        let written = run.buses.put(bus, &events).await;
+        let written = writer.put(bus, &events).await;
         let stored = written.iter().filter(|written| written.is_ok()).count();
         run.count(|counts| counts.delivered += u64::try_from(stored).unwrap_or(0));
         let mut results = written.iter();
@@ -114,8 +167,14 @@ async fn store(
             None => run.clear(&key),
             Some(NotWritten::Failed(error)) => run.back_off(&key, &error, &mut waits).await?,
             Some(NotWritten::Refused(why)) => {
-                let id = events.first().map(|event| event.id.clone());
-                return Err(stop_at(run, lane, offset, id, &format!("the bus refuses the event: {why}")));
+                let why = format!("the bus refuses the event: {why}");
+                let Some(event) = events.first_mut() else { break };
+                // A node of an earlier release would deliver it.
+                let may_shrink = event.refused.is_none() && writer.buses.view().buses_follow_links();
+                *event = event
+                    .without_body(&why)
+                    .filter(|_| may_shrink)
+                    .ok_or_else(|| stop_at(run, lane, offset, Some(event.id.clone()), &why))?;
             }
         }
     }

@@ -6,6 +6,7 @@ use causeway_core::bus::{Counts, Origin, Reader, ReaderId, Stop};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
+use causeway_runtime::readers::cause::cause;
 use causeway_runtime::telemetry::{Series, names};
 use causeway_targets::kinds::{Driver, KINDS, Key, Kind, Use};
 
@@ -48,6 +49,10 @@ pub fn target_types() -> Vec<TargetType> {
 #[must_use]
 pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> {
     let (bus, rule, name, kind) = match id {
+        ReaderId::Stream(name) => {
+            let kind = &view.catalog.target_of(id)?.kind;
+            (name.clone(), None, name.to_string(), Kind::named(kind).map_or(kind.as_str(), |kind| kind.name))
+        }
         ReaderId::Source(name) => {
             let source = &view.catalog.sources.get(name)?.spec;
             (source.bus.clone(), None, name.to_string(), kind_of(&source.origin))
@@ -62,11 +67,13 @@ pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> 
             )
         }
     };
+    // What it knows of the old primary says nothing about the new one.
+    let lag = reader.progress.lag.filter(|_| view.topic_read_by(id) == view.topic_for(id).as_ref());
     let (state, problem) = match (&reader.stop, &reader.progress.problem) {
         _ if reader.disabled_at.is_some() => (RunState::Paused, None),
         (Some(stop), _) => (RunState::Faulted, Some(&stop.problem)),
         (None, Some(problem)) => (RunState::Blocked, Some(problem)),
-        (None, None) if reader.owner.is_none() || reader.progress.lag.is_none() => (RunState::Starting, None),
+        (None, None) if reader.owner.is_none() || lag.is_none() => (RunState::Starting, None),
         (None, None) => (RunState::Running, None),
     };
     let stop = |Stop { at, event, .. }: &Stop| StopView {
@@ -86,9 +93,11 @@ pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> 
         code: problem.and_then(|problem| ErrorCode::of_number(problem.code)),
         stop: reader.stop.as_ref().map(stop),
         node: reader.owner.and_then(|owner| view.nodes.get(&owner)).map(|node| node.name.clone()),
-        lag_events: reader.progress.lag.filter(|_| reader.runs()),
+        lag_events: lag.filter(|_| reader.runs()),
         replay_events: reader.replay_left(),
         counts: reader.progress.counts,
+        is_event_stream: matches!(id, ReaderId::Stream(_)),
+        instance: view.topic_read_by(id).map(|topic| topic.instance.clone()),
     })
 }
 
@@ -99,38 +108,15 @@ pub fn without_events(status: ReaderStatus) -> ReaderStatus {
     ReaderStatus { why, stop: status.stop.map(|stop| StopView { event: None, ..stop }), ..status }
 }
 
-/// The reason of a problem without anything that can quote an event, for viewers and for the log.
-///
-/// Reasons are stored as text, also by nodes of earlier releases. So a failed delivery keeps only what is known to be
-/// free of events: the status that begins an answer, and the beginning of a reason that has no answer.
-pub(crate) fn cause(code: Option<ErrorCode>, why: &str) -> String {
-    use ErrorCode::{DeliveryFailed, EventStopped, InstanceRefused, Malformed};
-    if !matches!(code, None | Some(DeliveryFailed | EventStopped | InstanceRefused | Malformed)) {
-        return why.to_owned();
-    }
-    let is_number = |text: &str| text.parse::<u64>().is_ok();
-    let is_status =
-        |text: &&str| text.len() <= 8 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    let status = why.strip_prefix('[').and_then(|rest| rest.split_once(']')).map(|(status, _)| status);
-    let words: Vec<&str> = why.split([' ', ',']).collect();
-    match (status.filter(is_status), words.as_slice()) {
-        (Some(status), _) => format!("the answer is [{status}]; its text can quote an event, so only operators see it"),
-        (_, [address, "is", "unreachable:", ..]) if address.contains(':') => format!("{address} is unreachable"),
-        (_, ["no", "answer", "within", seconds, "s", ..]) if is_number(seconds) => {
-            format!("no answer within {seconds} s")
-        }
-        (_, [count, "events", "were", "gone", ..]) if is_number(count) => {
-            format!("{count} events were gone before they were read")
-        }
-        _ => "an event is not delivered; the reason can quote it, so only operators see it".to_owned(),
-    }
-}
-
 /// Adds the metrics of all readers. Only the leader calls this, so that a sum over nodes counts everything once.
 pub fn collect(page: &mut dyn Series, view: &State) {
     for status in all(view) {
         let rule = status.rule.as_ref().map_or("", |rule| rule.as_str());
-        let labels = [("bus", status.bus.as_str()), ("rule", rule), ("name", &status.name)];
+        let labels = [
+            ("bus", if status.is_event_stream { "" } else { status.bus.as_str() }),
+            ("rule", rule),
+            ("name", &status.name),
+        ];
         let with = |label| [labels[0], labels[1], labels[2], label];
         let Counts { delivered, filtered, retries, dead_letters, dropped, missing } = status.counts;
         for (result, count) in [

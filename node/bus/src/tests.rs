@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use actix::Actor as _;
 use causeway_api::bus::PutBus;
 use causeway_core::bus::{BusCommand, Decision, Object, Reader, ReaderId};
 use causeway_core::clock::{BootClock, BootInstant};
@@ -15,14 +16,17 @@ use causeway_core::ids::{ClusterId, InstanceIdentity};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
-use causeway_replication::StopSignal;
 use causeway_replication::lease::LeaseKeeper;
 use causeway_rocketmq::stub::{Stub, StubOptions};
 use causeway_rocketmq::wire::record::decode_all;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::connections::settings::ConnectionSettings;
 use causeway_runtime::proposer::Proposer;
+use causeway_runtime::readers::Readers;
 use causeway_runtime::secrets::SecretStore;
+use causeway_runtime::supervisor::checkpoint_keeper::{Keeping, keep};
+use causeway_runtime::supervisor::launch::{Shared, launch};
+use causeway_runtime::supervisor::partition_supervisor::{Deps, PartitionSupervisor};
 use causeway_test_support::replica::{ME, Replica, name};
 use serde_json::json;
 use tokio::sync::watch;
@@ -30,7 +34,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::Buses;
 use crate::settings::Checker;
-use crate::supervisor::Supervisor;
 
 const BUS: &str = "CAUSEWAY_BUS_shop";
 
@@ -68,6 +71,7 @@ struct Rig {
     log: Log,
     lease: LeaseKeeper,
     id: ReaderId,
+    _stop: watch::Sender<bool>,
     _folder: tempfile::TempDir,
 }
 
@@ -81,8 +85,9 @@ impl Rig {
         let instance = InstanceSpec::new(name("here"), name("here"), vec![stub.address()]);
         log.apply(Command::put_instance(instance, InstanceIdentity(1), None));
         let secrets = Arc::new(SecretStore::open(folder.path()).unwrap());
-        let pool = ClientPool::new(log.watch(), Arc::clone(&secrets), ConnectionSettings::default(), name("here"));
-        let buses = Arc::new(Buses::new(log.watch(), Arc::new(pool), secrets));
+        let pool =
+            Arc::new(ClientPool::new(log.watch(), Arc::clone(&secrets), ConnectionSettings::default(), name("here")));
+        let buses = Arc::new(Buses::new(log.watch(), Arc::clone(&pool), secrets));
         let put = |object| {
             log.apply(Command::Bus(BusCommand::Put { object, expected: None, ends: [("stub/0".to_owned(), 0)].into() }))
         };
@@ -99,9 +104,25 @@ impl Rig {
             LeaseKeeper::new(BootClock::driven_by(|| BootInstant::from_nanos(1)), Duration::ZERO),
             Duration::from_millis(10),
         );
-        let supervisor = Supervisor { me: ME, proposer: log.clone(), lease: lease.lease(), buses, interval };
-        tokio::spawn(supervisor.keep(StopSignal::default()));
-        Self { stub, log, lease, id, _folder: folder }
+        let (shared, progress) = (Shared::new(pool, Arc::default()), Arc::default());
+        let (stop, stopped) = watch::channel(false);
+        actix::spawn(keep(
+            Keeping { me: ME, proposer: log.clone(), progress: Arc::clone(&progress), interval },
+            stopped,
+        ));
+        PartitionSupervisor::new(Deps {
+            me: ME,
+            proposer: log.clone(),
+            readers: Readers::new(&shared, log.watch(), Arc::clone(&buses).work()),
+            shared,
+            lease: lease.lease(),
+            board: Arc::default(),
+            progress,
+            arbiters: Vec::new(),
+            launcher: Arc::new(launch),
+        })
+        .start();
+        Self { stub, log, lease, id, _stop: stop, _folder: folder }
     }
 
     fn grant_lease(&mut self) {
@@ -132,74 +153,84 @@ impl Rig {
     }
 }
 
-#[tokio::test]
-async fn events_that_expired_stop_a_strict_target_until_they_are_skipped() {
-    let mut rig = Rig::start("none").await;
-    rig.append(&["a", "b", "c"]).await;
-    rig.stub.store().expire(BUS, 0, 2);
-    rig.grant_lease();
-    let at = rig.wait(|reader| reader.stop.is_some()).await.stop.clone().unwrap().at;
-    assert_eq!((at.offsets.clone(), rig.delivered(0).await.len()), (0..2, 0));
-    rig.log.apply(Command::Bus(BusCommand::Decide { reader: rig.id.clone(), at, decision: Decision::Skip }));
-    assert_eq!(rig.delivered(1).await, ["c"]);
+#[test]
+fn events_that_expired_stop_a_strict_target_until_they_are_skipped() {
+    actix::System::new().block_on(async {
+        let mut rig = Rig::start("none").await;
+        rig.append(&["a", "b", "c"]).await;
+        rig.stub.store().expire(BUS, 0, 2);
+        rig.grant_lease();
+        let at = rig.wait(|reader| reader.stop.is_some()).await.stop.clone().unwrap().at;
+        assert_eq!((at.offsets.clone(), rig.delivered(0).await.len()), (0..2, 0));
+        rig.log.apply(Command::Bus(BusCommand::Decide { reader: rig.id.clone(), at, decision: Decision::Skip }));
+        assert_eq!(rig.delivered(1).await, ["c"]);
+    });
 }
 
-#[tokio::test]
-async fn a_tolerant_target_counts_what_expired_and_what_is_no_event() {
-    let mut rig = Rig::start("all").await;
-    rig.append(&["a", "b", "c"]).await;
-    rig.stub.store().append(BUS, 0, b"from another producer", b"");
-    rig.append(&["d"]).await;
-    rig.stub.store().expire(BUS, 0, 2);
-    rig.grant_lease();
-    assert_eq!(rig.delivered(2).await, ["c", "d"]);
-    let counts = rig.wait(|_| true).await.progress.counts;
-    assert_eq!((counts.missing, counts.dropped), (2, 1));
+#[test]
+fn a_tolerant_target_counts_what_expired_and_what_is_no_event() {
+    actix::System::new().block_on(async {
+        let mut rig = Rig::start("all").await;
+        rig.append(&["a", "b", "c"]).await;
+        rig.stub.store().append(BUS, 0, b"from another producer", b"");
+        rig.append(&["d"]).await;
+        rig.stub.store().expire(BUS, 0, 2);
+        rig.grant_lease();
+        assert_eq!(rig.delivered(2).await, ["c", "d"]);
+        let counts = rig.wait(|_| true).await.progress.counts;
+        assert_eq!((counts.missing, counts.dropped), (2, 1));
+    });
 }
 
 /// As after a slave was promoted: the offsets of delivered events hold other events.
-#[tokio::test]
-async fn no_event_is_passed_when_a_queue_has_lost_its_end() {
-    for later in [&["x"][..], &["x", "y", "z"]] {
+#[test]
+fn no_event_is_passed_when_a_queue_has_lost_its_end() {
+    actix::System::new().block_on(async {
+        for later in [&["x"][..], &["x", "y", "z"]] {
+            let mut rig = Rig::start("none").await;
+            rig.grant_lease();
+            rig.append(&["a", "b", "c"]).await;
+            rig.wait(|reader| reader.progress.positions["stub/0"].next == 3).await;
+            rig.lease.revoke();
+            rig.stub.drop_connections();
+            rig.stub.store().truncate(BUS, 0, 2);
+            rig.append(later).await;
+            rig.grant_lease();
+            let all = [&["a", "b", "c", "a"], later].concat();
+            assert_eq!(rig.delivered(u64::try_from(all.len()).unwrap()).await, all);
+        }
+    });
+}
+
+#[test]
+fn a_skipped_offset_is_read_when_its_queue_has_another_event_there() {
+    actix::System::new().block_on(async {
+        let mut rig = Rig::start("none").await;
+        rig.stub.store().append(BUS, 0, b"no event", b"");
+        rig.append(&["a"]).await;
+        rig.grant_lease();
+        let at = rig.wait(|reader| reader.stop.is_some()).await.stop.clone().unwrap().at;
+        rig.log.apply(Command::Bus(BusCommand::Decide { reader: rig.id.clone(), at, decision: Decision::Skip }));
+        rig.wait(|reader| reader.progress.positions["stub/0"].next == 2).await;
+        rig.stub.store().truncate(BUS, 0, 2);
+        rig.append(&["x"]).await;
+        rig.stub.drop_connections();
+        assert_eq!(rig.delivered(2).await, ["a", "x"]);
+    });
+}
+
+#[test]
+fn nothing_is_delivered_without_a_lease() {
+    actix::System::new().block_on(async {
         let mut rig = Rig::start("none").await;
         rig.grant_lease();
-        rig.append(&["a", "b", "c"]).await;
-        rig.wait(|reader| reader.progress.positions["stub/0"].next == 3).await;
+        rig.append(&["a"]).await;
+        rig.wait(|reader| reader.progress.positions["stub/0"].next == 1).await;
         rig.lease.revoke();
-        rig.stub.drop_connections();
-        rig.stub.store().truncate(BUS, 0, 2);
-        rig.append(later).await;
+        rig.append(&["b"]).await;
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(rig.delivered(1).await, ["a"]);
         rig.grant_lease();
-        let all = [&["a", "b", "c", "a"], later].concat();
-        assert_eq!(rig.delivered(u64::try_from(all.len()).unwrap()).await, all);
-    }
-}
-
-#[tokio::test]
-async fn a_skipped_offset_is_read_when_its_queue_has_another_event_there() {
-    let mut rig = Rig::start("none").await;
-    rig.stub.store().append(BUS, 0, b"no event", b"");
-    rig.append(&["a"]).await;
-    rig.grant_lease();
-    let at = rig.wait(|reader| reader.stop.is_some()).await.stop.clone().unwrap().at;
-    rig.log.apply(Command::Bus(BusCommand::Decide { reader: rig.id.clone(), at, decision: Decision::Skip }));
-    rig.wait(|reader| reader.progress.positions["stub/0"].next == 2).await;
-    rig.stub.store().truncate(BUS, 0, 2);
-    rig.append(&["x"]).await;
-    rig.stub.drop_connections();
-    assert_eq!(rig.delivered(2).await, ["a", "x"]);
-}
-
-#[tokio::test]
-async fn nothing_is_delivered_without_a_lease() {
-    let mut rig = Rig::start("none").await;
-    rig.grant_lease();
-    rig.append(&["a"]).await;
-    rig.wait(|reader| reader.progress.positions["stub/0"].next == 1).await;
-    rig.lease.revoke();
-    rig.append(&["b"]).await;
-    sleep(Duration::from_millis(500)).await;
-    assert_eq!(rig.delivered(1).await, ["a"]);
-    rig.grant_lease();
-    assert_eq!(rig.delivered(2).await, ["a", "b"]);
+        assert_eq!(rig.delivered(2).await, ["a", "b"]);
+    });
 }

@@ -18,13 +18,20 @@ use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::write::dead_letters::{DeadLetterResult, posted};
 use causeway_rocketmq::wire::batch::{self, Batch};
+use causeway_rocketmq::wire::compression::compress;
+use causeway_rocketmq::wire::sys_flag::COMPRESSED;
 use causeway_rocketmq::{Client, Content, Error, OutgoingBatch, Queue, Route, TopicSettings};
 use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::future::{join_all, try_join_all};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// Size of a send, in bytes, unless one message is larger. Brokers take 4 MiB by default.
 const BATCH_BYTES: usize = 1 << 20;
+/// A larger message is compressed, in bytes. It is sent alone.
+const LARGE_BYTES: usize = (4 << 20) - (64 << 10);
+/// A larger send would exceed a frame.
+const FRAME_BYTES: usize = 15 << 20;
 /// Maximum size of everything that waits for one queue, in bytes.
 const WAITING_BYTES: usize = 32 << 20;
 /// Pauses between queries for the route of a new topic, in milliseconds.
@@ -48,10 +55,35 @@ pub enum NotWritten {
 
 pub type Written = Result<(), NotWritten>;
 
+/// A send that the master has stored.
+pub(crate) struct Ack {
+    pub(crate) client: Client,
+    pub(crate) queue: Queue,
+    pub(crate) connection: u64,
+    pub(crate) sent_at: Instant,
+    pub(crate) answered_at: Instant,
+    /// Set if its slave or its disk has not confirmed it.
+    pub(crate) unconfirmed: Option<RequestError>,
+}
+
+type Sent = Result<Arc<Ack>, NotWritten>;
+
+#[derive(Clone, Copy)]
+pub(crate) struct WriteOptions {
+    /// Queues on each master of a topic that has to be created.
+    pub(crate) queues: u32,
+    /// Also uses closed queues, so that each key keeps its queue while a link closes or opens broker after broker.
+    pub(crate) to_closed: bool,
+    /// Compresses a message that brokers would refuse for its size.
+    pub(crate) compresses: bool,
+}
+
 /// Messages of one caller for one queue, encoded as a batch.
 struct Part {
+    client: Client,
     bytes: Bytes,
-    written: oneshot::Sender<Written>,
+    sys_flag: i32,
+    written: oneshot::Sender<Sent>,
 }
 
 /// Parts that wait for a queue. A queue is listed for as long as a task sends to it.
@@ -133,18 +165,19 @@ impl Topics {
         route(&client, &topic.topic, queues).await.map(drop).map_err(|error| self.failed(&topic.instance, &error))
     }
 
-    /// Stores messages, and returns a result for each. After a failure, no later message of that queue is sent. A
-    /// missing topic is created with this number of queues.
-    pub(crate) async fn write(&self, topic: &Endpoint, queues: u32, messages: &[Message]) -> Vec<Written> {
+    /// Stores messages, and returns a result for each. After a failure, no later message of that queue is sent.
+    pub(crate) async fn write(&self, topic: &Endpoint, options: WriteOptions, messages: &[Message]) -> Vec<Sent> {
+        let WriteOptions { queues, to_closed, compresses } = options;
         let writable = async {
-            let client = self.client(&topic.instance).await?;
+            let purpose = if to_closed { Purpose::LinkTarget } else { Purpose::Target };
+            let client = self.instances.connect(&topic.instance, purpose).await?;
             let failed = |error| self.failed(&topic.instance, &error);
             let mut route = route(&client, &topic.topic, queues).await.map_err(failed)?;
-            if route.brokers.iter().all(|entry| !entry.permission.is_writable()) {
+            if !to_closed && route.brokers.iter().all(|entry| !entry.permission.is_writable()) {
                 // It may have been opened since the route was cached.
                 route = client.refresh_route(&topic.topic).await.map_err(failed)?;
             }
-            let mut queues = route.writable_queues();
+            let mut queues = if to_closed { route.write_queues() } else { route.writable_queues() };
             queues.retain(|queue| route.broker(&queue.broker).is_some_and(|of| of.broker.master.is_some()));
             if queues.is_empty() {
                 let why = format!("topic {} of instance {} has no writable queue", topic.topic, topic.instance);
@@ -164,9 +197,9 @@ impl Topics {
         }
         let mut sends = Vec::with_capacity(by_queue.len());
         for (queue, messages) in by_queue.iter().filter_map(|(index, messages)| Some((queues.get(*index)?, messages))) {
-            sends.push(self.write_in_order(&client, &topic.instance, queue, messages));
+            sends.push(self.write_in_order(&client, &topic.instance, queue, messages, compresses));
         }
-        let mut results: Vec<(usize, Written)> = join_all(sends).await.into_iter().flatten().collect();
+        let mut results: Vec<(usize, Sent)> = join_all(sends).await.into_iter().flatten().collect();
         results.sort_unstable_by_key(|(number, _)| *number);
         results.into_iter().map(|(_, written)| written).collect()
     }
@@ -177,12 +210,23 @@ impl Topics {
         instance: &Name,
         queue: &Queue,
         mut rest: &[(usize, &Message)],
-    ) -> Vec<(usize, Written)> {
+        compresses: bool,
+    ) -> Vec<(usize, Sent)> {
         let (mut results, mut limit) = (Vec::with_capacity(rest.len()), BATCH_BYTES);
         while !rest.is_empty() {
-            let (count, encoded) = encode(rest.iter().map(|(_, message)| *message), limit);
+            let large = rest
+                .first()
+                .map(|(_, message)| *message)
+                .filter(|message| compresses && message.body.len() > LARGE_BYTES);
+            let ((count, encoded), sys_flag) = match compressed(large).await {
+                Some(message) => (encode([&message].into_iter(), limit), COMPRESSED),
+                None => (encode(rest.iter().map(|(_, message)| *message), limit), 0),
+            };
             let written = match encoded {
-                Ok(bytes) => self.send(client, (instance.clone(), queue.clone()), bytes).await,
+                Ok(bytes) if bytes.len() > FRAME_BYTES => {
+                    Err(NotWritten::Refused(format!("it has {} bytes", bytes.len())))
+                }
+                Ok(bytes) => self.send(client, (instance.clone(), queue.clone()), bytes, sys_flag).await,
                 Err(error) => Err(NotWritten::Refused(error.to_string())),
             };
             let done = match &written {
@@ -204,7 +248,7 @@ impl Topics {
         results
     }
 
-    async fn send(&self, client: &Client, key: (Name, Queue), bytes: Bytes) -> Written {
+    async fn send(&self, client: &Client, key: (Name, Queue), bytes: Bytes, sys_flag: i32) -> Sent {
         let failed = |code, why: &str| Err(NotWritten::Failed(RequestError::new(code, why)));
         let (written, result) = oneshot::channel();
         let is_first = {
@@ -215,12 +259,12 @@ impl Topics {
                 return failed(ErrorCode::Busy, "more events arrive than the broker stores: try again in a moment");
             }
             *size += bytes.len();
-            parts.push_back(Part { bytes, written });
+            parts.push_back(Part { client: client.clone(), bytes, sys_flag, written });
             is_first
         };
         if is_first {
             // A task of its own, because the caller may be dropped while others wait.
-            tokio::spawn(Sender { waiting: Arc::clone(&self.waiting), key, is_done: false }.run(client.clone()));
+            tokio::spawn(Sender { waiting: Arc::clone(&self.waiting), key, is_done: false }.run());
         }
         result.await.unwrap_or_else(|_| failed(ErrorCode::Unavailable, "the send was cut off"))
     }
@@ -228,6 +272,13 @@ impl Topics {
 
 fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
     waiting.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+async fn compressed(message: Option<&Message>) -> Option<Message> {
+    let Message { body, properties, hash } = message?;
+    let body = body.clone();
+    let body = tokio::task::spawn_blocking(move || compress(&body)).await.ok()?.ok()?.into();
+    Some(Message { body, properties: properties.clone(), hash: *hash })
 }
 
 /// Encodes the first messages up to a size: at least one. Returns their number.
@@ -257,16 +308,18 @@ struct Sender {
 }
 
 impl Sender {
-    async fn run(mut self, client: Client) {
+    async fn run(mut self) {
         while let Some(parts) = self.next() {
             let bytes = match parts.as_slice() {
                 [only] => only.bytes.clone(),
                 several => several.iter().map(|part| &*part.bytes).collect::<Vec<_>>().concat().into(),
             };
-            let (written, is_joined) = (self.send(&client, bytes).await, parts.len() > 1);
-            for Part { bytes, written: caller } in parts {
+            let Some(last) = parts.last() else { break };
+            let (written, is_joined) = (self.send(last, bytes).await, parts.len() > 1);
+            for part in parts {
                 let is_unclear = is_joined && matches!(written, Err(NotWritten::Refused(_)));
-                let _gone = caller.send(if is_unclear { self.send(&client, bytes).await } else { written.clone() });
+                let written = if is_unclear { self.send(&part, part.bytes.clone()).await } else { written.clone() };
+                let _gone = part.written.send(written);
             }
         }
     }
@@ -275,8 +328,10 @@ impl Sender {
     fn next(&mut self) -> Option<Vec<Part>> {
         let mut waiting = lock(&self.waiting);
         let (size, parts) = waiting.get_mut(&self.key)?;
-        let (mut taken, mut bytes) = (Vec::new(), 0);
-        while let Some(part) = parts.pop_front_if(|part| taken.is_empty() || bytes + part.bytes.len() <= BATCH_BYTES) {
+        let (mut taken, mut bytes) = (Vec::<Part>::new(), 0);
+        while let Some(part) = parts.pop_front_if(|part| {
+            taken.first().is_none_or(|first| first.sys_flag == part.sys_flag && bytes + part.bytes.len() <= BATCH_BYTES)
+        }) {
             *size -= part.bytes.len();
             // A caller that is gone may have lost its lease.
             if !part.written.is_closed() {
@@ -291,14 +346,24 @@ impl Sender {
         (!self.is_done).then_some(taken)
     }
 
-    async fn send(&self, client: &Client, bytes: Bytes) -> Written {
-        let outcome = client.send(&self.key.1, OutgoingBatch::new(Content::Batch(bytes), clock::now().0)).await;
-        // Like RocketMQ's own producer, this accepts a message that the master has stored without its slave.
-        match posted(outcome, Durability::Stored) {
-            DeadLetterResult::Safe | DeadLetterResult::Weak(_) => Ok(()),
-            DeadLetterResult::Refused(why) => Err(NotWritten::Refused(why)),
-            DeadLetterResult::Again(error) => Err(NotWritten::Failed(error)),
-        }
+    async fn send(&self, Part { client, sys_flag, .. }: &Part, bytes: Bytes) -> Sent {
+        let (queue, sent_at) = (self.key.1.clone(), Instant::now());
+        let connection = client.connect_for_send(&queue).await.map_err(|error| NotWritten::Failed(error.into()))?;
+        let batch = OutgoingBatch { sys_flag: *sys_flag, ..OutgoingBatch::new(Content::Batch(bytes), clock::now().0) };
+        let unconfirmed = match posted(client.send(&queue, batch).await, Durability::Confirmed) {
+            DeadLetterResult::Safe => None,
+            DeadLetterResult::Weak(error) => Some(error),
+            DeadLetterResult::Refused(why) => return Err(NotWritten::Refused(why)),
+            DeadLetterResult::Again(error) => return Err(NotWritten::Failed(error)),
+        };
+        Ok(Arc::new(Ack {
+            client: client.clone(),
+            queue,
+            connection,
+            sent_at,
+            answered_at: Instant::now(),
+            unconfirmed,
+        }))
     }
 }
 

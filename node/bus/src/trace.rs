@@ -5,7 +5,7 @@
 //! written is dropped, and logged.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -15,11 +15,13 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::format::approximate;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
+use causeway_core::stream::Durability;
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::properties;
 use causeway_rocketmq::wire::record::Record as Stored;
 use causeway_rules::pattern::Pattern;
+use causeway_runtime::readers::queue::copy_of;
 use causeway_targets::Event;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +29,7 @@ use crate::Buses;
 use crate::cloud_event::index_key;
 use crate::history::{event_of, view_of};
 use crate::topics::{Message, hash};
+use crate::writer::Writer;
 
 const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of records of a target that wait to be written.
@@ -63,7 +66,7 @@ struct Records {
 
 /// Collects the records of one target.
 pub(crate) struct Recorder {
-    topic: Endpoint,
+    bus: Arc<BusSpec>,
     rule: String,
     target: String,
     place: String,
@@ -72,9 +75,9 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub(crate) fn new(bus: &BusSpec, rule: &Name, target: &str, place: String) -> Self {
+    pub(crate) fn new(bus: &Arc<BusSpec>, rule: &Name, target: &str, place: String) -> Self {
         Self {
-            topic: bus.trace_topic(),
+            bus: Arc::clone(bus),
             rule: rule.to_string(),
             target: target.to_owned(),
             place,
@@ -88,15 +91,15 @@ impl Recorder {
     }
 
     /// Writes records for ever.
-    pub(crate) async fn keep(&self, buses: &Buses) {
+    pub(crate) async fn keep(&self, writer: &Writer) {
         loop {
-            let pause = if self.flush(buses).await { FLUSH_INTERVAL } else { FLUSH_INTERVAL * 40 };
+            let pause = if self.flush(writer).await { FLUSH_INTERVAL } else { FLUSH_INTERVAL * 40 };
             tokio::time::sleep(pause).await;
         }
     }
 
     /// Returns whether all records were written.
-    pub(crate) async fn flush(&self, buses: &Buses) -> bool {
+    pub(crate) async fn flush(&self, writer: &Writer) -> bool {
         let (records, dropped) = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
         let (mut records, mut messages) = (records.into_iter().peekable(), Vec::new());
         while records.peek().is_some() {
@@ -116,8 +119,11 @@ impl Recorder {
             let body = serde_json::to_vec(&body).unwrap_or_default().into();
             messages.push(Message { body, properties: own.freeze(), hash: hash(self.target.as_bytes()) });
         }
-        let written =
-            if messages.is_empty() { Vec::new() } else { buses.topics.write(&self.topic, 1, &messages).await };
+        let written = if messages.is_empty() {
+            Vec::new()
+        } else {
+            writer.write_now(&writer.buses.at_primary(&self.bus).trace_topic(), 1, &messages, Durability::Stored).await
+        };
         let failure = written.into_iter().find_map(Result::err);
         if failure.is_some() || dropped > 0 {
             tracing::warn!(rule = self.rule, target = self.target, ?failure, dropped, "records of deliveries are lost");
@@ -132,6 +138,7 @@ impl Buses {
     /// # Errors
     /// A request failed, or a broker does not search its index.
     pub async fn find(&self, bus: &BusSpec, id: &str) -> Result<Vec<EventView>, RequestError> {
+        let bus = &self.at_primary(bus);
         let stored = self.search(&bus.topic, id).await?;
         let recorded = match self.search(&bus.trace_topic(), id).await {
             Err(error) if error.code == ErrorCode::TopicMissing => Vec::new(),
@@ -144,13 +151,12 @@ impl Buses {
             let Some(event) = event_of(&message).ok().filter(|event| event.id() == id) else { continue };
             let mut shown = view_of(&event, queue, &message);
             let reader = |rule: &RuleSpec, target: &str| {
-                view.readers
-                    .get(&ReaderId::Target { rule: rule.id.clone(), target: target.to_owned() })
-                    .map(|reader| &**reader)
+                let id = ReaderId::Target { rule: rule.id.clone(), target: target.to_owned() };
+                view.readers.get(&id).filter(|_| view.topic_read_by(&id) == Some(&bus.topic)).map(|reader| &**reader)
             };
             let rules = view.catalog.rules_of(&bus.name).map(|rule| {
                 let targets = rule.spec.targets.iter().map(|target| {
-                    let attempts = attempts(&recorded, &rule.spec.id.name, &target.id, &shown);
+                    let attempts = attempts(&recorded, &rule.spec.id.name, &target.id, &shown, original_of(&message));
                     target_trace(&target.id, attempts, reader(&rule.spec, &target.id), &shown, bus.traces)
                 });
                 rule_trace(&rule.spec, &event, targets.collect())
@@ -187,11 +193,23 @@ impl Buses {
     }
 }
 
-fn attempts(recorded: &[Records], rule: &Name, target: &str, event: &EventView) -> Vec<Attempt> {
+/// Queue and offset of the original of a copy. Records name these, so that they hold at both instances of a link.
+pub(crate) fn original_of(message: &Stored) -> Option<(String, i64)> {
+    copy_of(message).map(|copy| (format!("{}/{}", copy.broker, copy.queue), copy.offset))
+}
+
+fn attempts(
+    recorded: &[Records],
+    rule: &Name,
+    target: &str,
+    event: &EventView,
+    original: Option<(String, i64)>,
+) -> Vec<Attempt> {
     let of_target = recorded.iter().filter(|records| records.rule == rule.as_str() && records.target == target);
     let all = of_target.flat_map(|records| records.records.iter().map(|record| (&records.place, record)));
+    let (queue, offset) = original.unwrap_or_else(|| (event.queue.clone(), event.offset));
     let mut own: Vec<_> =
-        all.filter(|(_, record)| record.queue == event.queue && record.offset == event.offset).collect();
+        all.filter(|(_, record)| (&record.id, &record.queue, record.offset) == (&event.id, &queue, offset)).collect();
     own.sort_by_key(|(_, record)| record.at);
     // The index lists a message once for each time that it has the key.
     own.dedup_by_key(|(_, record)| (record.at, record.state));
@@ -237,7 +255,8 @@ fn target_trace(
 
 /// Explains an event without a record by the position of the target.
 fn without_record(reader: &Reader, event: &EventView, traces: bool) -> (DeliveryState, String) {
-    let next = reader.progress.positions.get(&event.queue).map(|position| position.next);
+    let next =
+        reader.progress.positions.get(&event.queue).map(|position| position.next).min(reader.copies_done(&event.queue));
     let is_skipped = reader.skips.iter().any(|skip| skip.queue == event.queue && skip.offsets.contains(&event.offset));
     let disabled_at = reader.disabled_at.as_ref().and_then(|ends| ends.get(&event.queue));
     let passed = |why: &str| (DeliveryState::Passed, why.to_owned());

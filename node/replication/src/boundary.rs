@@ -28,6 +28,8 @@ pub(crate) struct Boundary {
 pub(crate) enum Witness {
     /// The record itself was read.
     Fingerprint(u64),
+    /// Only the time at which it was stored is known.
+    StoredAt(i64),
     /// Only its copy is known. Bodies are copied unchanged.
     Copy { body_crc: u32, body_length: usize },
 }
@@ -45,6 +47,7 @@ impl Boundary {
 
     fn is(&self, record: &Record) -> bool {
         match self.witness {
+            Witness::StoredAt(time) => record.store_timestamp == time,
             Witness::Fingerprint(fingerprint) => record.fingerprint() == fingerprint,
             Witness::Copy { body_crc, body_length } => record.body_crc == body_crc && record.body.len() == body_length,
         }

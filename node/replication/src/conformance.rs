@@ -7,12 +7,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use causeway_core::bus::Position;
+use causeway_core::ids::{Epoch, InstanceIdentity};
 use causeway_rocketmq::wire::batch::Batch;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, ClientSettings, Content, OutgoingBatch, Refusal, SendOutcome, SlaveReads};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::gauge::PartitionGauge;
 use crate::ports::{Bounds, Sink, Source};
+use crate::read::cursor::{Cursor, behind};
+use crate::read::recreation::RecreationGuard;
 use crate::rocketmq::{SourceQueue, TargetQueue};
 
 /// Timeout for everything that should happen without further action.
@@ -135,7 +140,23 @@ impl<S: Source, K: Sink> Questions<S, K> {
     async fn holds(&self, numbers: i64) -> Result<(), String> {
         let records = self.read_all(0, numbers).await?;
         let sound = records.iter().zip(0..).all(|(record, number)| is_sound(record, number));
-        must(sound && i64::try_from(records.len()) == Ok(numbers), "what was sent stands there, in order", &records)
+        must(sound && i64::try_from(records.len()) == Ok(numbers), "what was sent stands there, in order", &records)?;
+        self.a_cursor_reads_the_same(&records).await
+    }
+
+    /// Buses and event streams read through a cursor, which goes on from a stored position.
+    async fn a_cursor_reads_the_same(&self, records: &[Record]) -> Result<(), String> {
+        let (before, mut rest) = records.split_at(records.len() / 2);
+        let (source, from) = (RecreationGuard::new(self.source.clone()), before.last().map_or(Position::at(0), behind));
+        let (gauge, retries) = (PartitionGauge::new(Epoch(1), crate::clock::now()).into(), crate::Retries::default());
+        let opened = Cursor::open(source, from, gauge, Default::default(), (&retries, InstanceIdentity(1))).await;
+        let mut cursor = opened.map_err(|exit| format!("{exit:?}"))?;
+        while !rest.is_empty() {
+            let page = cursor.next().await.map_err(|exit| format!("{exit:?}"))?.records;
+            must(!page.is_empty() && rest.starts_with(&page), "a cursor continues behind its position", &page)?;
+            rest = rest.split_at(page.len()).1;
+        }
+        Ok(())
     }
 
     async fn send(&self, message: OutgoingBatch) -> Result<SendOutcome, String> {

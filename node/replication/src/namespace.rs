@@ -10,21 +10,8 @@ use causeway_core::state::State;
 
 use crate::topic_name::{DEAD_LETTER_PREFIX, RETRY_PREFIX, is_system};
 
-/// Prefix of the host name of such an instance.
-const PREFIX: &str = "MQ_INST_";
-
 /// Separates namespace and name.
 const SEPARATOR: char = '%';
-
-/// Namespace of an instance; none for most.
-fn of(instance: &InstanceSpec) -> Option<&str> {
-    let (host, _) = instance.name_servers.first()?.split_once('.')?;
-    // Account and id.
-    let (account, id) = host.strip_prefix(PREFIX)?.split_once('_')?;
-    let is_word =
-        |text: &str| !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
-    (is_word(account) && is_word(id)).then_some(host)
-}
 
 /// Splits a name into the prefix of a consumer group's topic, if there is one, and the rest.
 fn split(name: &str) -> (&str, &str) {
@@ -37,7 +24,7 @@ fn split(name: &str) -> (&str, &str) {
 #[must_use]
 pub fn within(instance: &InstanceSpec, name: &str) -> String {
     let (prefix, rest) = split(name);
-    match of(instance) {
+    match instance.namespace() {
         Some(namespace) if !rest.is_empty() && !is_system(name) && bare(instance, name) == name => {
             format!("{prefix}{namespace}{SEPARATOR}{rest}")
         }
@@ -49,7 +36,7 @@ pub fn within(instance: &InstanceSpec, name: &str) -> String {
 #[must_use]
 pub fn bare(instance: &InstanceSpec, name: &str) -> String {
     let (prefix, rest) = split(name);
-    let rest = of(instance).and_then(|namespace| rest.strip_prefix(namespace)?.strip_prefix(SEPARATOR));
+    let rest = instance.namespace().and_then(|namespace| rest.strip_prefix(namespace)?.strip_prefix(SEPARATOR));
     rest.map_or_else(|| name.to_owned(), |rest| format!("{prefix}{rest}"))
 }
 

@@ -2,6 +2,7 @@
 
 pub mod budget;
 pub(crate) mod cold_reads;
+pub mod cursor;
 pub(crate) mod fetch;
 #[cfg(test)]
 pub(crate) mod fetch_tests;

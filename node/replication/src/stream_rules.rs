@@ -11,6 +11,7 @@ use causeway_rules::event::Names;
 use crate::namespace;
 use crate::request_error::RequestError;
 use crate::transform::given::GivenTo;
+use crate::transform::passed::LoopTarget;
 use crate::transform::rulebook::{LARGEST_MESSAGE_BYTES, RuleContext, Rulebook};
 
 /// Compiles the current and earlier rules of a stream. `already_delivered` contains the messages that failovers
@@ -30,7 +31,7 @@ pub fn rulebook(
     };
     let Endpoint { instance, topic } = &stream.spec.source;
     let source = find(instance)?;
-    let target = find(&stream.spec.target.instance)?.identity;
+    let target = LoopTarget::new(find(&stream.spec.target.instance)?.identity, &stream.spec.target.topic);
     let (region, topic) = (source.spec.region.as_str(), namespace::bare(&source.spec, topic));
     let names = Names { region, account: "", instance: instance.as_str(), topic: &topic };
     // The target itself rejects messages that are too large for it.

@@ -3,6 +3,7 @@
 pub mod filter;
 pub mod given;
 pub mod lane_filter;
+pub mod passed;
 pub(crate) mod property_writer;
 pub mod record_message;
 pub(crate) mod rewrite;

@@ -5,26 +5,30 @@ use std::collections::BTreeSet;
 use causeway_core::bus::DeadLetters;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_core::topic::Endpoint;
 
 use crate::connections::known_brokers::aliases;
 
-/// Topics that buses need at an instance, by full name, each with its bus.
-#[must_use]
-pub fn needed<'a>(view: &'a State, instance: &Name) -> Vec<(&'a Name, String)> {
-    let buses = view.catalog.buses.values().map(|bus| &bus.spec);
-    let own = buses.flat_map(|bus| [(&bus.name, bus.topic.clone()), (&bus.name, bus.trace_topic())]);
-    let letters = view.catalog.rules.values().flat_map(|rule| {
-        rule.spec.targets.iter().filter_map(|target| match &target.dead_letters {
-            Some(DeadLetters::Topic(topic)) => Some((&rule.spec.id.bus, topic.clone())),
-            Some(DeadLetters::Bus(_)) | None => None,
-        })
-    });
-    let instances = aliases(view, instance);
-    own.chain(letters).filter(|(_, end)| instances.contains(&end.instance)).map(|(bus, end)| (bus, end.topic)).collect()
+/// Topics of events and traces, as their buses name them.
+pub fn of_events(view: &State) -> impl Iterator<Item = Endpoint> {
+    view.catalog.all_buses().flat_map(|bus| [bus.topic.clone(), bus.trace_topic()])
 }
 
-/// Full names of the topics that buses need at an instance.
+/// Full names of the topics that buses need at an instance whichever is the primary, because they follow no link.
 #[must_use]
 pub fn at(view: &State, instance: &Name) -> BTreeSet<String> {
-    needed(view, instance).into_iter().map(|(_, topic)| topic).collect()
+    let letters = view.readers.keys().filter_map(|id| match &view.catalog.target_of(id)?.dead_letters {
+        Some(DeadLetters::Topic(topic)) => Some(topic.clone()),
+        Some(DeadLetters::Bus(_)) | None => None,
+    });
+    let instances = aliases(view, instance);
+    let here = of_events(view).chain(letters).filter(|end| instances.contains(&end.instance));
+    here.filter(|end| view.link_of(end).is_none()).map(|end| end.topic).collect()
+}
+
+/// Full names of the topics that buses write at an instance until a switchover is over.
+#[must_use]
+pub fn written_at(view: &State, instance: &Name) -> BTreeSet<String> {
+    let used = of_events(view).map(|end| view.primary_of(&end)).filter(|end| end.instance == *instance);
+    used.map(|end| end.topic).chain(at(view, instance)).collect()
 }

@@ -3,7 +3,7 @@
 //! Reading order: [`tasks`] (background tasks), [`supervisor`] (runs partitions), [`connections`] (clients of
 //! instances), [`relay`] (reading across regions), [`queue_life`] (phases of source queues), [`status`], [`telemetry`],
 //! [`secrets`], [`rights`], [`verification`]. Streams share [`group_names`], [`application_groups`] and [`bus_topics`]
-//! with links, which are in `causeway_dr`.
+//! with links, which are in `causeway_dr`. [`readers`] reads topics for buses and event streams.
 
 pub mod application_groups;
 pub mod bus_topics;
@@ -12,8 +12,10 @@ pub mod debounce;
 pub mod group_names;
 pub mod proposer;
 pub mod queue_life;
+pub mod readers;
 pub mod relay;
 pub mod rights;
+mod shared;
 #[cfg(test)]
 mod simulation;
 pub mod status;

@@ -47,6 +47,7 @@ use causeway_core::name::Name;
 use causeway_core::partition::PartitionId;
 use causeway_core::rules::Rules;
 use causeway_replication::gauge::PartitionGauge;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_replication::{ReadAheadBudget, Share};
 
 pub use crate::relay::compression::Compression;
@@ -54,6 +55,9 @@ pub use crate::relay::settings::RelaySettings;
 pub use crate::relay::sources::server;
 pub use crate::relay::stats::Figures;
 pub use crate::relay::wire::RelayedQueue;
+
+/// A target that no message has passed.
+pub(crate) const NOWHERE: InstanceIdentity = InstanceIdentity(0);
 
 /// Access of an owner to the nodes that relay for it.
 pub trait Relays: Send + Sync + 'static {
@@ -93,8 +97,8 @@ pub struct RelayedSource {
     pub rules: Rules,
     /// Messages that this lane copies; none if the whole queue is copied.
     pub(crate) share: Option<Share>,
-    /// Messages that have passed this instance are loops.
-    pub target: InstanceIdentity,
+    /// Messages that have passed this topic are loops.
+    pub target: LoopTarget,
     /// Maximum number of messages per pull.
     pub pull_messages: u32,
 }

@@ -16,6 +16,8 @@
 //! | P5 | committed progress never exceeds the messages that were stored at the target |
 //! | P6 | after the last failure, everything is copied, and that is committed |
 //! | P7 | no failure of a broker, node or link is mistaken for a fault of the source |
+//! | R1 | [`readers`] deliver every message, the first time in order, and commit no more than they delivered |
+//! | R2 | none delivers after a later ownership is committed |
 //!
 //! Not simulated: settling and observation with clocks that drift apart (only leases use those), and relays.
 //!
@@ -25,5 +27,6 @@ mod broker;
 mod driver;
 mod judge;
 mod link;
+mod readers;
 mod resident;
 mod tests;

@@ -1,11 +1,11 @@
-//! Decides which partitions run on this node, and handles their progress and their exits.
+//! Decides which partitions and readers run on this node, and handles their progress and their exits.
 //!
 //! There are two reconcilers, both level-triggered: the [`controller`] gives every partition an owner, and the
 //! [`partition_supervisor`] starts and stops runs until they match the partitions that this node owns. First start,
 //! change and recovery take the same path.
 //!
 //! Reading order: [`reconcile`], [`pending_releases`] and [`exits`] (pure decisions), [`partition_supervisor`] and
-//! [`partition_actor`] (which carry them out), [`launch`] (input of a run), [`back_off`], [`target_locks`],
+//! [`run_actor`] (which carry them out), [`launch`] (input of a run), [`back_off`], [`target_locks`],
 //! [`throttles`]; [`progress_board`] and [`checkpoint_keeper`] (commit progress); [`discovery`] with [`schedule`],
 //! [`recognition`], [`topic`], [`topic_type`] and [`queue_mapping`](causeway_replication::queue_mapping) (find
 //! partitions and renamed brokers); [`group_progress`] (shows progress as consumer offsets at the sources);
@@ -26,12 +26,12 @@ pub mod group_progress;
 pub mod grpc_topic;
 pub mod key_keeper;
 pub mod launch;
-pub mod partition_actor;
 pub mod partition_supervisor;
 pub mod pending_releases;
 pub mod progress_board;
 pub mod recognition;
 pub mod reconcile;
+pub mod run_actor;
 pub mod schedule;
 pub mod source_ends;
 pub mod stuck_membership;

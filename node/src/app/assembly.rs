@@ -17,11 +17,11 @@ use causeway_cluster::transport::{Security, Tls};
 use causeway_core::node::ProcessId;
 use causeway_dr::links::board::LinkBoard;
 use causeway_otlp::Exporter;
-use causeway_replication::clock;
 use causeway_replication::lease::Lease;
 use causeway_replication::traces::Tracer;
-use causeway_replication::{HistoryReads, ReadAheadBudget};
+use causeway_replication::{HistoryReads, ReadAheadBudget, clock};
 use causeway_runtime::connections::ClientPool;
+use causeway_runtime::readers::Readers;
 use causeway_runtime::relay;
 use causeway_runtime::relay::Relaying;
 use causeway_runtime::relay::members::Members;
@@ -43,16 +43,16 @@ use zeroize::Zeroizing;
 
 use crate::app::background::{Background, Everywhere};
 use crate::app::begin::{Begun, begin, decides_alone, leads};
-use crate::app::lease_renewer;
 use crate::app::lease_renewer::LeaseRenewer;
-use crate::app::readers::Readers;
 use crate::app::report::Reporter;
 use crate::app::scraping::Scraper;
-use crate::app::{Error, Views, first_start, leaving, name_server, peer_status, scraping};
+use crate::app::{Error, Views, first_start, lease_renewer, leaving, name_server, peer_status, scraping};
 use crate::config::{NodeConfig, RelaySection};
 
 /// Maximum number of threads that run partitions.
 const MAXIMUM_ARBITERS: usize = 4;
+/// The same for sources and targets.
+const MAXIMUM_READER_ARBITERS: usize = 8;
 
 /// Timeout for replies of an actor while the node stops.
 const ACTOR_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,7 +77,6 @@ pub(super) struct Assembly {
     rates: Arc<RateHistory>,
     tasks: Tasks,
     supervision: Supervision,
-    readers: Readers,
     lease_renewer: LeaseRenewer,
     http: AdminServer,
     exporter: Option<Arc<Exporter>>,
@@ -171,14 +170,14 @@ impl Assembly {
         let http = causeway_admin::start(context, bound, &tasks)?;
         let reading = (relaying, tracer);
         let on = (&cluster, &tasks);
-        let supervision = match Supervision::start(&config, on, &instances, &board, (lease.clone(), reading)) {
+        let supervision = match Supervision::start(&config, on, (&instances, buses), &board, (lease.clone(), reading)) {
             Ok(supervision) => supervision,
             Err(error) => {
                 http.stop().await;
                 return Err(error);
             }
         };
-        let readers = Readers::start(&tasks, &config, &cluster, &lease, buses);
+
         let (refused, faults) = mpsc::channel(1);
         let background = Background {
             tasks: tasks.clone(),
@@ -213,7 +212,6 @@ impl Assembly {
             rates,
             tasks,
             supervision,
-            readers,
             lease_renewer,
             http,
             exporter,
@@ -262,25 +260,13 @@ impl Assembly {
 
     /// Stops all parts in order. Continues with the next part if one takes too long.
     pub(super) async fn stop(self) -> Result<(), Error> {
-        let Self {
-            config,
-            cluster,
-            process,
-            instances,
-            tasks,
-            supervision,
-            readers,
-            lease_renewer,
-            http,
-            exporter,
-            ..
-        } = self;
+        let Self { config, cluster, process, instances, tasks, supervision, lease_renewer, http, exporter, .. } = self;
         tasks.announce_stop();
         http.stop().await;
         tasks.stop();
         leaving::leave(&cluster, process, config.schedule.shutdown_grace).await;
         hand_over(&cluster).await;
-        let (ended, ()) = tokio::join!(supervision.stop(config.schedule.shutdown_grace), readers.stop());
+        let ended = supervision.stop(config.schedule.shutdown_grace).await;
         if !ended.is_empty()
             && cluster.view().cluster_version >= settled::SINCE
             && let Err(error) = settled::write(&config.node.data_directory, &ended)
@@ -303,11 +289,11 @@ impl Supervision {
     fn start(
         config: &NodeConfig,
         (cluster, tasks): (&Group, &Tasks),
-        instances: &Arc<ClientPool>,
+        (instances, buses): (&Arc<ClientPool>, Arc<Buses>),
         board: &Arc<StatusBoard>,
         (lease, (relaying, tracer)): (Lease, (Relaying, Option<Arc<Tracer>>)),
     ) -> Result<Self, Error> {
-        let arbiters = arbiters()?;
+        let (mut arbiters, of_readers) = (arbiters(MAXIMUM_ARBITERS)?, arbiters(MAXIMUM_READER_ARBITERS)?);
         let me = config.node.id;
         let progress = Arc::new(ProgressBoard::default());
         let keeping = Keeping {
@@ -318,21 +304,18 @@ impl Supervision {
         };
         let (flush, flushes) = watch::channel(false);
         let keeper = tasks.spawn(table::CHECKPOINT_KEEPER, checkpoint_keeper::keep(keeping, flushes));
-        let settings = Arc::new(config.replication.clone());
+        let shared = Shared {
+            history: Arc::new(HistoryReads::new(config.history)),
+            relaying: (config.cluster.is_some() && config.relay.enabled).then_some(relaying),
+            tracer,
+            ..Shared::new(Arc::clone(instances), Arc::new(config.replication.clone()))
+        };
+        let readers = Readers::new(&shared, cluster.watch(), buses.work());
         let deps = Deps {
             me,
             proposer: cluster.clone(),
-            shared: Shared {
-                instances: Arc::clone(instances),
-                budget: Arc::new(ReadAheadBudget::new(settings.node_read_ahead_bytes)),
-                buffers: Arc::default(),
-                copied: Arc::default(),
-                history: Arc::new(HistoryReads::new(config.history)),
-                retries: Arc::default(),
-                settings,
-                relaying: (config.cluster.is_some() && config.relay.enabled).then_some(relaying),
-                tracer,
-            },
+            shared,
+            readers: Readers { arbiters: of_readers.iter().map(Arbiter::handle).collect(), ..readers },
             lease,
             board: Arc::clone(board),
             progress,
@@ -347,6 +330,7 @@ impl Supervision {
         let partitions = context.address();
         tasks.spawn(table::PARTITION_SUPERVISOR, context.into_future(PartitionSupervisor::new(deps).after(settled)));
         tasks.spawn(table::CONTROLLER, control(cluster.clone()));
+        arbiters.extend(of_readers);
         Ok(Self { arbiters, partitions, keeper, flush })
     }
 
@@ -401,10 +385,10 @@ async fn end(arbiter: Arbiter) {
 
 /// Starts one thread for every two cores, within bounds. A thread copies more than half a million messages of 1 KiB per
 /// second, far more than brokers on such a machine accept. With fewer threads, a thread has to be woken less often.
-fn arbiters() -> Result<Vec<Arbiter>, Error> {
+fn arbiters(maximum: usize) -> Result<Vec<Arbiter>, Error> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let arbiter = |_| Arbiter::try_new();
-    let started: Result<Vec<_>, _> = (0..cores.div_ceil(2).min(MAXIMUM_ARBITERS)).map(arbiter).collect();
+    let started: Result<Vec<_>, _> = (0..cores.div_ceil(2).min(maximum)).map(arbiter).collect();
     started.map_err(|error| Error::System { what: "thread", reason: error.to_string() })
 }
 

@@ -12,6 +12,7 @@ pub mod bus;
 pub mod certs;
 pub mod cluster;
 pub mod context;
+pub mod event_stream;
 pub mod instance;
 pub mod link;
 pub mod network;
@@ -134,6 +135,9 @@ pub enum Command {
     /// Partitions: one source queue of a stream each
     #[command(subcommand)]
     Partition(PartitionCommand),
+    /// Event streams: one source to one target of any type, such as a topic to Kafka, HTTP or a database
+    #[command(subcommand)]
+    EventStream(event_stream::EventStreamCommand),
     /// Event buses: bring events to other systems
     #[command(subcommand)]
     Bus(bus::BusCommand),

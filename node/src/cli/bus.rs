@@ -1,5 +1,6 @@
 //! `causeway bus ...`, and what the commands for all objects of buses share.
 
+pub mod event_stream;
 mod events;
 pub mod rule;
 pub mod source;
@@ -29,11 +30,13 @@ pub enum Noun {
     Bus,
     Rule,
     Source,
+    EventStream,
 }
 
 impl Noun {
     /// In the order of their creation. Rules come before sources, so that they see the first events.
-    pub const ALL: [Self; 6] = [Self::Secret, Self::Connection, Self::Destination, Self::Bus, Self::Rule, Self::Source];
+    pub const ALL: [Self; 7] =
+        [Self::Secret, Self::Connection, Self::Destination, Self::Bus, Self::Rule, Self::EventStream, Self::Source];
 
     #[must_use]
     pub fn word(self) -> &'static str {
@@ -44,6 +47,7 @@ impl Noun {
             Self::Bus => "bus",
             Self::Rule => "rule",
             Self::Source => "source",
+            Self::EventStream => "event-stream",
         }
     }
 
@@ -186,6 +190,7 @@ fn put(
     next: &str,
 ) -> Result<Exit, Failure> {
     bus.traces = typed.traces.unwrap_or(bus.traces);
+    bus.durability = typed.durability.unwrap_or(bus.durability);
     bus.description = typed.description.unwrap_or(bus.description);
     Noun::Bus.put(session, &bus.name, (json!(bus), version), typed.change, next)
 }

@@ -35,6 +35,11 @@ impl Declaration {
                 .iter()
                 .map(|each| (Noun::Rule, format!("{}/{}", each.bus, each.name), json!(each.clone().normalized()))),
         );
+        all.extend(
+            self.event_streams
+                .iter()
+                .map(|each| (Noun::EventStream, each.name.clone(), json!(each.clone().normalized()))),
+        );
         all.extend(self.sources.iter().map(|each| (Noun::Source, each.name.clone(), json!(each))));
         all
     }
@@ -49,7 +54,11 @@ impl Declaration {
                 .iter()
                 .map(|each| (format!("target {}/{}/{}", rule.bus, rule.name, each.id), &each.kind, &each.parameters))
         });
-        let parameters = of_connections.chain(of_targets).flat_map(|(object, kind, parameters)| {
+        let of_streams = self
+            .event_streams
+            .iter()
+            .map(|each| (format!("event stream {}", each.name), &each.target.kind, &each.target.parameters));
+        let parameters = of_connections.chain(of_targets).chain(of_streams).flat_map(|(object, kind, parameters)| {
             let fault =
                 move |key| format!("{object} has {key} in clear: write secret:NAME, and list NAME under secrets");
             secrets_in_clear(kind, parameters).into_iter().map(fault)
@@ -77,6 +86,7 @@ impl Declaration {
                 Noun::Destination => self.destinations.push(session.api.read(settings)?),
                 Noun::Bus => self.buses.push(session.api.read(settings)?),
                 Noun::Rule => self.rules.push(session.api.read(settings)?),
+                Noun::EventStream => self.event_streams.push(session.api.read(settings)?),
                 Noun::Source => self.sources.push(session.api.read(settings)?),
             }
         }
@@ -89,6 +99,9 @@ impl Declaration {
 pub fn masked_settings(mut settings: Value) -> Value {
     if let Some(targets) = settings.get_mut("targets").and_then(Value::as_array_mut) {
         targets.iter_mut().for_each(|target| *target = masked_settings(target.take()));
+    }
+    if let Some(target) = settings.get_mut("target") {
+        *target = masked_settings(target.take());
     }
     if let Some(Value::String(url)) = settings.get_mut("url") {
         *url = masked_url(std::mem::take(url));
@@ -115,7 +128,17 @@ impl PresentBuses {
     pub fn read(session: &Session) -> Result<Self, Failure> {
         let (allow, mut objects) = (session.api.read(&session.api.get("/v1/allow-list")?)?, Vec::new());
         for noun in Noun::ALL {
-            for item in session.api.list(&noun.collection())? {
+            let items = match session.api.list(&noun.collection()) {
+                // A node of an earlier release, which refuses paths that it does not know to all but administrators.
+                Err(failure)
+                    if noun == Noun::EventStream
+                        && (failure.has(ErrorCode::NoSuchPath) || failure.has(ErrorCode::Forbidden)) =>
+                {
+                    continue;
+                }
+                items => items?,
+            };
+            for item in items {
                 let ObjectView { name, version, settings, .. } = session.api.read(&item)?;
                 objects.push((version, (noun, name, settings)));
             }

@@ -8,6 +8,7 @@ use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
 use causeway_api::bus_source::PutSource;
+use causeway_api::event_stream::PutEventStream;
 use causeway_api::link::{CreateLink, LinkView};
 use causeway_api::network::{NetworkView, PutNetwork};
 use causeway_api::site::PutSite;
@@ -76,6 +77,9 @@ pub struct Declaration {
     /// In the form of `POST /v1/sources`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<PutSource>,
+    /// In the form of `POST /v1/event-streams`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub event_streams: Vec<PutEventStream>,
 }
 
 impl Declaration {

@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::bus::{Object, ObjectId, Offsets, Progress, ReaderId, Replay, RuleId, Skip, Stop};
+use crate::bus::{Object, ObjectId, Offsets, Progress, ReaderId, Replay, RuleId, Skip, Stop, Translation};
 use crate::error_code::ErrorCode;
 use crate::ids::{Epoch, NodeId};
 use crate::name::Name;
+use crate::topic::Endpoint;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BusCommand {
@@ -55,6 +56,19 @@ pub enum BusCommand {
         rules: Vec<RuleId>,
         replay: Option<Replay>,
     },
+    /// A command whose offsets were read in this topic, and not in the one that the settings name.
+    At {
+        topic: Endpoint,
+        command: Box<BusCommand>,
+    },
+    /// Lets a reader continue in another topic.
+    Move {
+        reader: ReaderId,
+        /// Epoch and revision whose positions were translated.
+        epoch: Epoch,
+        revision: u64,
+        to: Box<Translation>,
+    },
 }
 
 /// Progress of one reader.
@@ -101,6 +115,8 @@ pub enum BusRefusal {
     Replaying(ReaderId),
     #[error("rule {0} is disabled: enable it first")]
     Disabled(RuleId),
+    #[error("{0} has not followed its link yet: try again when it runs")]
+    Moving(ReaderId),
 }
 
 impl BusRefusal {
@@ -109,7 +125,7 @@ impl BusRefusal {
         match self {
             Self::Exists(_) => ErrorCode::NameTaken,
             Self::Missing(_) | Self::NoSuchReader(_) => ErrorCode::NoSuchObject,
-            Self::InUse { .. } | Self::Replaying(_) => ErrorCode::ObjectInUse,
+            Self::InUse { .. } | Self::Replaying(_) | Self::Moving(_) => ErrorCode::ObjectInUse,
             Self::InstanceInUse { .. } => ErrorCode::InstanceInUse,
             Self::Fixed { .. } | Self::TopicOfBus { .. } | Self::Limit { .. } | Self::Disabled(_) => {
                 ErrorCode::InvalidRequest

@@ -1,15 +1,17 @@
-//! Readers: the work of one target or one source, which one node owns.
+//! Readers: the work of one target, source or event stream, which one node owns.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bus::RuleId;
+use crate::bus::{Moved, RuleId};
 use crate::extension::extensions;
 use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
+use crate::topic::Endpoint;
 
 /// An offset for each queue, by the queue's name: `broker-a/0`, or the number of a Kafka partition.
 pub type Offsets = BTreeMap<String, i64>;
@@ -18,11 +20,13 @@ pub type Offsets = BTreeMap<String, i64>;
 pub enum ReaderId {
     Source(Name),
     Target { rule: RuleId, target: String },
+    Stream(Name),
 }
 
 impl fmt::Display for ReaderId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Stream(name) => write!(formatter, "event stream {name}"),
             Self::Source(name) => write!(formatter, "source {name}"),
             Self::Target { rule, target } => write!(formatter, "target {rule}/{target}"),
         }
@@ -54,7 +58,13 @@ pub struct Reader {
 }
 
 extensions! {
-    ReaderExtensions {}
+    ReaderExtensions {
+        /// The topic that its offsets refer to; none for the one that its settings name.
+        701 => topic: Option<Endpoint>,
+        702 => moved: Option<Arc<Moved>>,
+        /// The latest times in which its rule was disabled. They replace `skips` at another instance.
+        703 => disabled: Vec<Range<Timestamp>>,
+    }
 }
 
 impl Reader {
@@ -74,9 +84,21 @@ impl Reader {
         rename_keys(&mut self.progress.positions, new_name);
         self.disabled_at.iter_mut().for_each(|ends| rename_keys(ends, new_name));
         self.replay.iter_mut().for_each(|replay| rename_keys(&mut replay.spans, new_name));
+        self.extensions.moved.iter_mut().for_each(|moved| rename_keys(&mut Arc::make_mut(moved).copies, new_name));
         for skip in self.skips.iter_mut().chain(self.stop.as_mut().map(|stop| &mut stop.at)) {
             skip.queue = new_name(&skip.queue).unwrap_or_else(|| std::mem::take(&mut skip.queue));
         }
+    }
+
+    /// Offset in a queue before which all copies from the other instance are done.
+    #[must_use]
+    pub fn copies_done(&self, queue: &str) -> Option<i64> {
+        let next = |lane: &str| self.progress.positions.get(lane).map(|position| position.next);
+        let Some(span) = self.extensions.moved.as_ref().and_then(|moved| moved.copies.get(queue)) else {
+            return next(queue);
+        };
+        let among_copies = next(&Moved::lane(queue)).unwrap_or(span.start);
+        if among_copies < span.end { Some(among_copies) } else { next(queue).max(Some(span.end)) }
     }
 
     /// Number of events that the latest replay has yet to read; none without a replay.

@@ -5,13 +5,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bus::{ObjectId, RuleId};
-use crate::delivery::{ErrorsTolerance, RetryStrategy};
+use crate::delivery::{Durability, ErrorsTolerance, RetryStrategy};
 use crate::extension::extensions;
 use crate::instance::SecretReference;
 use crate::name::Name;
 use crate::rules::BodyFormat;
-use crate::topic::Endpoint;
-use crate::topic::StartPosition;
+use crate::topic::{Endpoint, StartPosition};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BusSpec {
@@ -61,6 +60,18 @@ pub enum Origin {
 }
 
 impl Origin {
+    /// The RocketMQ topic that it names.
+    #[must_use]
+    pub fn topic(&self) -> Option<&Endpoint> {
+        if let Self::Rocketmq(rocketmq) = self { Some(&rocketmq.topic) } else { None }
+    }
+
+    /// The connection that it needs.
+    #[must_use]
+    pub fn connection(&self) -> Option<ObjectId> {
+        if let Self::Kafka(kafka) = self { Some(ObjectId::Connection(kafka.connection.clone())) } else { None }
+    }
+
     /// True if a node has to fetch or make the events.
     #[must_use]
     pub fn reads(&self) -> bool {
@@ -302,7 +313,10 @@ pub struct SecretSpec {
 }
 
 extensions! {
-    BusSpecExtensions {}
+    BusSpecExtensions {
+        /// Applies to its events, and to what its targets write to RocketMQ.
+        701 => durability: Durability,
+    }
     SourceSpecExtensions {}
     RuleSpecExtensions {}
     TargetSpecExtensions {}

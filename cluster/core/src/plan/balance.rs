@@ -5,9 +5,9 @@
 //! sum of the squared loads, so balancing terminates.
 
 use super::load::{BASE_LOAD, Loads};
+use super::work::{self, Ownership, Work};
 use crate::command::Command;
 use crate::ids::NodeId;
-use crate::partition::PartitionId;
 use crate::state::State;
 
 /// A difference is tolerated up to this fraction (one fifth) of the heavier load.
@@ -20,23 +20,23 @@ pub(super) fn balance<'a>(view: &'a State, loads: &mut Loads<'a>, room: usize) -
     let mut commands = Vec::new();
     while commands.len() < room {
         let best = loads.heaviest_first().into_iter().find_map(|from| best_move(view, loads, from));
-        let Some((id, from, to)) = best else { break };
+        let Some((id, ownership, from, to)) = best else { break };
         loads.give(id, Some(from), to);
-        let Some(partition) = view.partitions.get(id) else { break };
-        commands.push(Command::Move { partition: id.clone(), epoch: partition.epoch, to });
+
+        commands.push(id.move_to(ownership.epoch, to));
     }
     commands
 }
 
 /// The move away from a node that leaves the smallest difference.
-fn best_move<'a>(view: &'a State, loads: &Loads<'a>, from: NodeId) -> Option<(&'a PartitionId, NodeId, NodeId)> {
+fn best_move<'a>(view: &'a State, loads: &Loads<'a>, from: NodeId) -> Option<(Work<'a>, Ownership, NodeId, NodeId)> {
     let heavy = loads.carried(from)?;
-    let mut best: Option<(u64, &PartitionId, NodeId)> = None;
-    for (id, partition) in &view.partitions {
-        if loads.can_be_asked(partition) != Some(from) || !loads.is_free(id) {
+    let mut best: Option<(u64, Work<'a>, Ownership, NodeId)> = None;
+    for (id, ownership) in work::all(view) {
+        if loads.can_be_asked(ownership) != Some(from) || !loads.is_free(id) {
             continue;
         }
-        let Some(to) = loads.lightest(id.stream).filter(|to| *to != from) else { continue };
+        let Some(to) = loads.lightest(id).filter(|to| *to != from) else { continue };
         let difference = heavy.saturating_sub(loads.carried(to)?);
         let weight = loads.of(id);
         let left = difference.abs_diff(weight.saturating_mul(2));
@@ -44,8 +44,8 @@ fn best_move<'a>(view: &'a State, loads: &Loads<'a>, from: NodeId) -> Option<(&'
             && difference > heavy / TOLERATED_PART
             && weight.saturating_mul(4) <= difference.saturating_mul(3);
         if helps && best.is_none_or(|(smallest, ..)| left < smallest) {
-            best = Some((left, id, to));
+            best = Some((left, id, ownership, to));
         }
     }
-    best.map(|(_, id, to)| (id, from, to))
+    best.map(|(_, id, ownership, to)| (id, ownership, from, to))
 }

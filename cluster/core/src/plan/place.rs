@@ -2,6 +2,7 @@
 
 use super::Conditions;
 use super::load::Loads;
+use super::work::{self};
 use crate::command::Command;
 use crate::node::Liveness;
 use crate::state::State;
@@ -15,18 +16,16 @@ pub(super) fn place<'a>(
     maximum: usize,
 ) -> Vec<Command> {
     let is_gone = |owner| conditions.nodes.get(&owner) == Some(&Liveness::Down);
-    let mut homeless: Vec<_> = view
-        .partitions
-        .iter()
-        .filter(|(_, partition)| partition.owner.is_none_or(is_gone))
-        .map(|(id, partition)| (loads.of(id), id, partition))
+    let mut homeless: Vec<_> = work::all(view)
+        .filter(|(_, ownership)| ownership.owner.is_none_or(is_gone))
+        .map(|(id, ownership)| (loads.of(id), id, ownership))
         .collect();
     homeless.sort_by(|(one, ..), (other, ..)| other.cmp(one));
     let mut commands = Vec::new();
-    for (_, id, partition) in homeless.into_iter().take(maximum) {
-        let Some(node) = loads.lightest(id.stream) else { continue };
-        loads.give(id, partition.moving_to.or(partition.owner), node);
-        commands.push(Command::Assign { partition: id.clone(), node, epoch: partition.epoch.next() });
+    for (_, id, ownership) in homeless.into_iter().take(maximum) {
+        let Some(node) = loads.lightest(id) else { continue };
+        loads.give(id, ownership.moving_to.or(ownership.owner), node);
+        commands.push(id.assign(ownership.epoch, node));
     }
     commands
 }

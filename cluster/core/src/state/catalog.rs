@@ -3,26 +3,39 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::reader::Ends;
 use crate::bus::{
-    BusCommand, BusRefusal, Catalog, MAXIMUM_BYTES, MAXIMUM_OBJECTS, Object, ObjectId, Offsets, Origin, ReaderId,
+    BusCommand, BusRefusal, Catalog, EventSource, MAXIMUM_BYTES, MAXIMUM_OBJECTS, Object, ObjectId, Origin, ReaderId,
     Setting, Stored,
 };
 use crate::compat;
 use crate::instance::SecretReference;
 use crate::outcome::{Outcome, Refusal};
 use crate::state::{Entry, State, expect_version};
+use crate::topic::Endpoint;
 
 impl State {
-    pub(super) fn apply_to_buses(&mut self, command: &BusCommand, entry: Entry) -> Result<Outcome, Refusal> {
+    pub(super) fn apply_to_buses(
+        &mut self,
+        command: &BusCommand,
+        read_in: Option<&Endpoint>,
+        entry: Entry,
+    ) -> Result<Outcome, Refusal> {
         match command {
-            BusCommand::Put { object, expected, ends } => self.put_object(object, *expected, ends, entry),
+            BusCommand::Put { object, expected, ends } => {
+                self.put_object(object, *expected, Ends { offsets: ends, read_in }, entry)
+            }
+            BusCommand::At { topic, command } => self.apply_to_buses(command, Some(topic), entry),
+            BusCommand::Move { reader, epoch, revision, to } => {
+                self.move_reader(reader, (*epoch, *revision), to, entry)
+            }
             BusCommand::Delete { id } => self.delete_object(id),
             BusCommand::SetAllowList { rules, expected } => self.set_allow_list(rules, *expected, entry),
             BusCommand::Assign { reader, epoch, node } => self.assign_reader(reader, *epoch, *node, entry),
             BusCommand::Revoke { reader, epoch } => self.revoke_reader(reader, *epoch),
             BusCommand::Record { node, reports } => Ok(self.record_readers(*node, reports)),
             BusCommand::Decide { reader, at, decision } => self.decide(reader, at, *decision, entry),
-            BusCommand::Replay { rules, replay } => self.set_replay(rules, replay.as_ref(), entry),
+            BusCommand::Replay { rules, replay } => self.set_replay(rules, replay.as_ref(), read_in, entry),
         }
     }
 
@@ -50,6 +63,11 @@ impl State {
         if let Some(part) = before.as_ref().and_then(|before| changed_fixed_part(before, object)) {
             return Err(BusRefusal::Fixed { object: id, part: part.to_owned() }.into());
         }
+        if let Object::Stream(stream) = object
+            && self.streams.contains_key(&stream.name)
+        {
+            return Err(Refusal::StreamExists(stream.name.clone()));
+        }
         self.check_topics(object)?;
         Ok(self.check_room(object, before.as_ref())?)
     }
@@ -58,6 +76,9 @@ impl State {
     fn check_topics(&self, object: &Object) -> Result<(), BusRefusal> {
         let written = |object: &Object| match object {
             Object::Bus(bus) => vec![bus.topic.clone(), bus.trace_topic()],
+            Object::Stream(stream) => {
+                stream.target.topics().cloned().chain(stream.own_bus().map(|bus| bus.topic.clone())).collect()
+            }
             Object::Rule(rule) => rule.targets.iter().flat_map(|target| target.topics().cloned()).collect(),
             _ => Vec::new(),
         };
@@ -101,18 +122,28 @@ impl State {
         &mut self,
         object: &Object,
         expected: Option<u64>,
-        ends: &Offsets,
+        ends: Ends<'_>,
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
-        fn put<K: Ord + Clone, T>(all: &mut BTreeMap<K, Stored<T>>, key: &K, spec: &Arc<T>, bytes: usize, at: Entry) {
-            let created_at = all.get(key).map_or(at.at, |before| before.created_at);
-            all.insert(key.clone(), Stored { spec: Arc::clone(spec), version: at.index, created_at, bytes });
-        }
         self.check_put(object, expected)?;
         let before = match self.catalog.get(&object.id()) {
             Some((before, version)) if before == *object => return Ok(Outcome::Changed(version)),
             before => before.map(|(before, _)| before),
         };
+        self.insert_object(object, entry);
+        let kept = readers_of(object);
+        for gone in before.iter().flat_map(readers_of).filter(|reader| !kept.contains(reader)) {
+            self.readers.remove(&gone);
+        }
+        self.follow_change(object, before.as_ref(), ends, entry);
+        Ok(Outcome::Changed(entry.index))
+    }
+
+    pub(super) fn insert_object(&mut self, object: &Object, entry: Entry) {
+        fn put<K: Ord + Clone, T>(all: &mut BTreeMap<K, Stored<T>>, key: &K, spec: &Arc<T>, bytes: usize, at: Entry) {
+            let created_at = all.get(key).map_or(at.at, |before| before.created_at);
+            all.insert(key.clone(), Stored { spec: Arc::clone(spec), version: at.index, created_at, bytes });
+        }
         let (catalog, bytes) = (Arc::make_mut(&mut self.catalog), size(object));
         match object {
             Object::Bus(spec) => put(&mut catalog.buses, &spec.name, spec, bytes, entry),
@@ -120,14 +151,9 @@ impl State {
             Object::Rule(spec) => put(&mut catalog.rules, &spec.id, spec, bytes, entry),
             Object::Connection(spec) => put(&mut catalog.connections, &spec.name, spec, bytes, entry),
             Object::Destination(spec) => put(&mut catalog.destinations, &spec.name, spec, bytes, entry),
+            Object::Stream(spec) => put(&mut catalog.streams, &spec.name, spec, bytes, entry),
             Object::Secret(spec) => put(&mut catalog.secrets, &spec.name, spec, bytes, entry),
         }
-        let kept = readers_of(object);
-        for gone in before.iter().flat_map(readers_of).filter(|reader| !kept.contains(reader)) {
-            self.readers.remove(&gone);
-        }
-        self.follow_change(object, before.as_ref(), ends, entry);
-        Ok(Outcome::Changed(entry.index))
     }
 
     /// Checks whether an object can be removed, and changes nothing.
@@ -153,6 +179,7 @@ impl State {
             ObjectId::Rule(rule) => drop(catalog.rules.remove(rule)),
             ObjectId::Connection(name) => drop(catalog.connections.remove(name)),
             ObjectId::Destination(name) => drop(catalog.destinations.remove(name)),
+            ObjectId::Stream(name) => drop(catalog.streams.remove(name)),
             ObjectId::Secret(name) => drop(catalog.secrets.remove(name)),
         }
         Ok(Outcome::Done)
@@ -173,12 +200,19 @@ impl State {
 impl Catalog {
     /// All encrypted values.
     pub(super) fn sealed(&self) -> impl Iterator<Item = &[u8]> {
-        let targets = self.rules.values().flat_map(|rule| &rule.spec.targets).flat_map(|target| &target.parameters);
+        let targets = self.rules.values().flat_map(|rule| &rule.spec.targets);
+        let targets = targets
+            .chain(self.streams.values().map(|stream| &stream.spec.target))
+            .flat_map(|target| &target.parameters);
         let parameters = targets.chain(self.connections.values().flat_map(|connection| &connection.spec.parameters));
         let tokens = self.sources.values().filter_map(|source| match &source.spec.origin {
             Origin::Webhook(webhook) => Some(&webhook.token),
             _ => None,
         });
+        let tokens = tokens.chain(self.streams.values().filter_map(|stream| match &stream.spec.source {
+            EventSource::Webhook { webhook, .. } => Some(&webhook.token),
+            _ => None,
+        }));
         let urls = self.destinations.values().map(|destination| &destination.spec.url);
         let settings = parameters.filter_map(|parameter| parameter.value.as_ref()).chain(tokens).chain(urls);
         let settings = settings.filter_map(|setting| match setting {
@@ -203,7 +237,17 @@ impl Catalog {
             _ => None,
         });
         let urls = self.destinations.values_mut().map(|destination| &mut Arc::make_mut(&mut destination.spec).url);
-        for setting in parameters.filter_map(|parameter| parameter.value.as_mut()).chain(tokens).chain(urls) {
+        let of_streams = self.streams.values_mut().flat_map(|stream| {
+            let stream = Arc::make_mut(&mut stream.spec);
+            let token = if let EventSource::Webhook { webhook, .. } = &mut stream.source {
+                Some(&mut webhook.token)
+            } else {
+                None
+            };
+            stream.target.parameters.iter_mut().filter_map(|parameter| parameter.value.as_mut()).chain(token)
+        });
+        let values = parameters.filter_map(|parameter| parameter.value.as_mut());
+        for setting in values.chain(tokens).chain(urls).chain(of_streams) {
             if let Setting::Sealed(sealed) = setting {
                 replace(sealed);
             }
@@ -221,6 +265,9 @@ fn changed_fixed_part(before: &Object, after: &Object) -> Option<&'static str> {
         (Object::Bus(before), Object::Bus(after)) if before.topic != after.topic => Some("topic"),
         (Object::Bus(before), Object::Bus(after)) if before.queues != after.queues => Some("number of queues"),
         (Object::Source(before), Object::Source(after)) if before.bus != after.bus => Some("bus"),
+        (Object::Stream(before), Object::Stream(after)) if !before.source.shares_positions(&after.source) => {
+            Some("source")
+        }
         (Object::Connection(before), Object::Connection(after)) if before.kind != after.kind => Some("type"),
         _ => None,
     }
@@ -233,6 +280,7 @@ fn size(object: &Object) -> usize {
 
 fn readers_of(object: &Object) -> Vec<ReaderId> {
     match object {
+        Object::Stream(stream) => vec![ReaderId::Stream(stream.name.clone())],
         Object::Source(source) if source.origin.reads() => vec![ReaderId::Source(source.name.clone())],
         Object::Rule(rule) => {
             let reader = |target: &String| ReaderId::Target { rule: rule.id.clone(), target: target.clone() };

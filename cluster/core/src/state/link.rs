@@ -182,7 +182,8 @@ impl State {
         if readers.iter().filter_map(|stream| stream.link.as_ref()).any(|member| member.link == link.spec.name) {
             return Ok(Outcome::Done);
         }
-        let name = link.stream_name(found, |name| self.streams.contains_key(name));
+        let name =
+            link.stream_name(found, |name| self.streams.contains_key(name) || self.catalog.streams.contains_key(name));
         let member = LinkMember { link: link.spec.name.clone(), topic: found.topic.clone() };
         self.begin_stream(link.stream(name, found), Some(member), link.desired_from(&found.source.instance), entry)
     }

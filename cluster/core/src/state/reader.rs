@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::bus::{
-    BusRefusal, Decision, Object, ObjectId, Offsets, Origin, Position, Progress, Reader, ReaderId, Replay, Report,
-    RuleId, RuleSpec, Skip, SourceSpec,
+    BusRefusal, Decision, EventStreamSpec, Object, ObjectId, Offsets, Origin, Position, Progress, Reader,
+    ReaderExtensions, ReaderId, Replay, Report, RuleId, RuleSpec, Skip, SourceSpec,
 };
 use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
 use crate::outcome::{Outcome, Refusal};
 use crate::state::{Entry, State};
-use crate::topic::StartPosition;
+use crate::stream::DesiredState;
+use crate::topic::{Endpoint, StartPosition};
 
 /// A reader of new messages begins this much before its creation in a queue whose end was not known then, in
 /// milliseconds. Covers a broker whose clock is behind.
@@ -19,9 +20,27 @@ const CLOCK_MARGIN: i64 = 10 * 60_000;
 /// Maximum number of ranges to skip. Beyond it the latest ones are dropped, so their events are delivered.
 const MAXIMUM_SKIPS: usize = 1_024;
 
+/// Number of times that a reader keeps in which its rule was disabled.
+const MAXIMUM_DISABLED_TIMES: usize = 64;
+/// End of such a time until the rule is enabled.
+const NEVER: Timestamp = Timestamp(i64::MAX);
+
+/// Ends of the queues of a topic, as a proposer found them.
+#[derive(Clone, Copy)]
+pub(super) struct Ends<'a> {
+    pub(super) offsets: &'a Offsets,
+    /// None for the topic that the settings name.
+    pub(super) read_in: Option<&'a Endpoint>,
+}
+
 impl State {
+    /// True if offsets of a topic mean the same to a reader.
+    fn reads_in(&self, id: &ReaderId, topic: Option<&Endpoint>) -> bool {
+        self.topic_read_by(id).is_none_or(|read| Some(read) == topic.or_else(|| self.catalog.topic_of(id)))
+    }
+
     /// Creates the readers of an object that was stored, and restarts those that the change affects.
-    pub(super) fn follow_change(&mut self, object: &Object, before: Option<&Object>, ends: &Offsets, entry: Entry) {
+    pub(super) fn follow_change(&mut self, object: &Object, before: Option<&Object>, ends: Ends<'_>, entry: Entry) {
         match (object, before) {
             (Object::Rule(rule), Some(Object::Rule(before))) => self.follow_rule(rule, Some(before), ends, entry),
             (Object::Rule(rule), _) => self.follow_rule(rule, None, ends, entry),
@@ -29,40 +48,59 @@ impl State {
                 self.follow_source(source, Some(before), ends, entry);
             }
             (Object::Source(source), _) => self.follow_source(source, None, ends, entry),
-            (Object::Bus(bus), Some(Object::Bus(before))) if bus.traces == before.traces => {}
+            (Object::Bus(bus), Some(Object::Bus(before)))
+                if (bus.traces, &bus.extensions) == (before.traces, &before.extensions) => {}
+            (Object::Stream(stream), Some(Object::Stream(before))) => {
+                self.follow_stream(stream, Some(before), ends, entry)
+            }
+            (Object::Stream(stream), _) => self.follow_stream(stream, None, ends, entry),
             (other, Some(_)) => self.restart_users(&other.id(), entry),
             (_, None) => {}
         }
     }
 
-    fn follow_rule(&mut self, rule: &RuleSpec, before: Option<&RuleSpec>, ends: &Offsets, entry: Entry) {
+    fn follow_rule(&mut self, rule: &RuleSpec, before: Option<&RuleSpec>, ends: Ends<'_>, entry: Entry) {
         for target in &rule.targets {
             let id = ReaderId::Target { rule: rule.id.clone(), target: target.id.clone() };
+            let own_ends = if self.reads_in(&id, ends.read_in) { ends.offsets } else { &Offsets::new() };
+            let keeps_times = self.buses_follow_links();
             let reader = self.readers.entry(id).or_insert_with(|| new_reader(StartPosition::Latest, ends, entry));
             let reader = Arc::make_mut(reader);
             if before.is_some_and(|before| before.pattern != rule.pattern || before.target(&target.id) != Some(target))
             {
                 restart(reader, entry);
             }
+            if keeps_times {
+                note_enabled(&mut reader.extensions.disabled, rule.enabled, entry.at);
+            }
             match (reader.disabled_at.take(), rule.enabled) {
                 (None, true) => {}
                 (Some(disabled_at), true) => {
                     let missed = disabled_at.into_iter().filter_map(|(queue, from)| {
-                        let until = *ends.get(&queue)?;
+                        let until = *own_ends.get(&queue)?;
                         (from < until).then_some(Skip { queue, offsets: from..until })
                     });
                     reader.skips.extend(missed);
                     reader.skips.truncate(MAXIMUM_SKIPS);
                     reader.revision = entry.index;
                 }
-                (disabled_at, false) => reader.disabled_at = Some(disabled_at.unwrap_or_else(|| ends.clone())),
+                (disabled_at, false) => reader.disabled_at = Some(disabled_at.unwrap_or_else(|| own_ends.clone())),
             }
         }
     }
 
-    fn follow_source(&mut self, source: &SourceSpec, before: Option<&SourceSpec>, ends: &Offsets, entry: Entry) {
+    fn follow_source(&mut self, source: &SourceSpec, before: Option<&SourceSpec>, ends: Ends<'_>, entry: Entry) {
         let id = ReaderId::Source(source.name.clone());
+        let named_before = before.and_then(|before| before.origin.topic());
+        let is_counterpart = named_before
+            .and_then(|topic| self.link_of(topic))
+            .is_some_and(|(_, other)| source.origin.topic() == Some(&other));
         match (self.readers.get_mut(&id), before) {
+            (Some(reader), _) if is_counterpart => {
+                let reader = Arc::make_mut(reader);
+                reader.extensions.topic = reader.extensions.topic.take().or_else(|| named_before.cloned());
+                restart(reader, entry);
+            }
             (Some(_), Some(before)) if before.origin == source.origin => {}
             (Some(reader), Some(before)) if before.origin.shares_positions(&source.origin) => {
                 restart(Arc::make_mut(reader), entry);
@@ -71,6 +109,26 @@ impl State {
                 self.readers.insert(id, new_reader(source.origin.start(), ends, entry));
             }
             _ => {}
+        }
+    }
+
+    fn follow_stream(
+        &mut self,
+        stream: &EventStreamSpec,
+        before: Option<&EventStreamSpec>,
+        ends: Ends<'_>,
+        entry: Entry,
+    ) {
+        let id = ReaderId::Stream(stream.name.clone());
+        // "Latest" is the time of the first start. The topic of a webhook has requests that were accepted before.
+        if before.is_some_and(|before| before.desired == DesiredState::Ready) && stream.own_bus().is_none() {
+            self.readers.remove(&id);
+        }
+        let reader =
+            Arc::make_mut(self.readers.entry(id).or_insert_with(|| new_reader(stream.source.start(), ends, entry)));
+        reader.disabled_at = (stream.desired != DesiredState::Running).then(Offsets::new);
+        if before.is_some_and(|before| *stream != EventStreamSpec { about: stream.about.clone(), ..before.clone() }) {
+            restart(reader, entry);
         }
     }
 
@@ -88,6 +146,10 @@ impl State {
         }
         for (id, reader) in &mut self.readers {
             let is_affected = match id {
+                ReaderId::Stream(name) => {
+                    let stream = self.catalog.get(&ObjectId::Stream(name.clone()));
+                    stream.is_some_and(|(stream, _)| stream.needs().iter().any(|needed| affected.contains(needed)))
+                }
                 ReaderId::Source(name) => self.catalog.sources.get(name).is_some_and(|source| {
                     matches!(&source.spec.origin, Origin::Kafka(kafka)
                         if affected.contains(&ObjectId::Connection(kafka.connection.clone())))
@@ -135,7 +197,8 @@ impl State {
     /// Moves the positions of readers to the new names of brokers. The new epoch rejects reports with the old ones.
     pub(super) fn rename_in_readers(&mut self, instance: &Name, renamed: &BTreeMap<&str, &str>, entry: Entry) {
         for (id, reader) in &mut self.readers {
-            if self.catalog.instance_of(id) == Some(instance) {
+            let topic = reader.extensions.topic.as_ref().or_else(|| self.catalog.topic_of(id));
+            if topic.is_some_and(|topic| topic.instance == *instance) {
                 let reader = Arc::make_mut(reader);
                 reader.rename_brokers(renamed);
                 reader.epoch = Epoch(entry.index);
@@ -154,6 +217,10 @@ impl State {
             // A position goes back when its queue was replaced. The offsets to skip then hold other events.
             let next = |progress: &Progress, queue: &str| progress.positions.get(queue).map(|position| position.next);
             reader.skips.retain(|skip| next(&report.progress, &skip.queue) >= next(&reader.progress, &skip.queue));
+            let goes_back = |queue: &String| next(&report.progress, queue) < next(&reader.progress, queue);
+            if let Some(moved) = reader.extensions.moved.as_mut().filter(|moved| moved.copies.keys().any(goes_back)) {
+                Arc::make_mut(moved).copies.retain(|queue, _| !goes_back(queue));
+            }
             reader.progress.clone_from(&report.progress);
             let Reader { progress, skips, replay, .. } = reader;
             progress.positions.retain(|lane, _| !Replay::is_over(lane, replay.as_ref()));
@@ -220,10 +287,14 @@ impl State {
         &mut self,
         rules: &[RuleId],
         replay: Option<&Replay>,
+        read_in: Option<&Endpoint>,
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
         if replay.is_some() {
             self.check_replay(rules)?;
+            if let Some(id) = self.readers.keys().find(|id| is_of(id, rules) && !self.reads_in(id, read_in)) {
+                return Err(BusRefusal::Moving(id.clone()).into());
+            }
         }
         let replay = replay.map(|replay| Replay { number: entry.index, ..replay.clone() });
         for (_, reader) in self.readers.iter_mut().filter(|(id, reader)| is_of(id, rules) && reader.replay != replay) {
@@ -235,7 +306,7 @@ impl State {
         Ok(Outcome::Changed(entry.index))
     }
 
-    fn reader_in(&mut self, id: &ReaderId, epoch: Epoch) -> Result<&mut Reader, Refusal> {
+    pub(super) fn reader_in(&mut self, id: &ReaderId, epoch: Epoch) -> Result<&mut Reader, Refusal> {
         let reader = self.readers.get_mut(id).ok_or_else(|| BusRefusal::NoSuchReader(id.clone()))?;
         if reader.epoch != epoch {
             return Err(Refusal::StaleEpoch { proposed: epoch, current: reader.epoch });
@@ -253,12 +324,9 @@ fn restart(reader: &mut Reader, entry: Entry) {
     (reader.revision, reader.stop) = (entry.index, None);
 }
 
-fn new_reader(start: StartPosition, ends: &Offsets, entry: Entry) -> Arc<Reader> {
+fn new_reader(start: StartPosition, ends: Ends<'_>, entry: Entry) -> Arc<Reader> {
     let (from, positions) = match start {
-        StartPosition::Latest => {
-            let positions = ends.iter().map(|(queue, end)| (queue.clone(), Position::at(*end)));
-            (entry.at.0.saturating_sub(CLOCK_MARGIN), positions.collect())
-        }
+        StartPosition::Latest => (entry.at.0.saturating_sub(CLOCK_MARGIN), positions_at(ends.offsets)),
         StartPosition::Timestamp(at) => (at, [].into()),
         StartPosition::Earliest | StartPosition::Offset(_) => (0, [].into()),
     };
@@ -274,6 +342,19 @@ fn new_reader(start: StartPosition, ends: &Offsets, entry: Entry) -> Arc<Reader>
         skips: Vec::new(),
         disabled_at: None,
         replay: None,
-        extensions: Default::default(),
+        extensions: ReaderExtensions { topic: ends.read_in.cloned(), ..ReaderExtensions::default() },
     })
+}
+
+pub(super) fn positions_at(offsets: &Offsets) -> BTreeMap<String, Position> {
+    offsets.iter().map(|(queue, offset)| (queue.clone(), Position::at(*offset))).collect()
+}
+
+fn note_enabled(disabled: &mut Vec<std::ops::Range<Timestamp>>, is_enabled: bool, now: Timestamp) {
+    match (disabled.last_mut().filter(|time| time.end == NEVER), is_enabled) {
+        (Some(time), true) => time.end = now,
+        (None, false) => disabled.push(now..NEVER),
+        _ => {}
+    }
+    disabled.drain(..disabled.len().saturating_sub(MAXIMUM_DISABLED_TIMES));
 }

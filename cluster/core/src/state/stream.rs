@@ -24,7 +24,7 @@ impl State {
         desired: DesiredState,
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
-        if self.streams.contains_key(&spec.name) {
+        if self.streams.contains_key(&spec.name) || self.catalog.streams.contains_key(&spec.name) {
             return Err(Refusal::StreamExists(spec.name));
         }
         self.check_stream(&spec, entry)?;

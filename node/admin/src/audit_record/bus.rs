@@ -1,6 +1,8 @@
 //! Audit records of changes to buses. Sealed values appear as their mask.
 
-use causeway_bus::settings::{shown_bus, shown_connection, shown_destination, shown_rule, shown_secret, shown_source};
+use causeway_bus::settings::{
+    shown_bus, shown_connection, shown_destination, shown_event_stream, shown_rule, shown_secret, shown_source,
+};
 use causeway_core::bus::{BusCommand, Decision, Object, ObjectId};
 use causeway_core::state::State;
 use serde_json::{Map, Value, json};
@@ -15,6 +17,7 @@ pub(crate) fn settings_of(view: &State, object: &Object) -> Value {
         Object::Rule(rule) => json!(shown_rule(view, rule)),
         Object::Connection(connection) => json!(shown_connection(connection)),
         Object::Destination(destination) => json!(shown_destination(destination)),
+        Object::Stream(stream) => json!(shown_event_stream(view, stream)),
         Object::Secret(secret) => json!(shown_secret(secret)),
     }
 }
@@ -39,6 +42,7 @@ fn actions(id: &ObjectId) -> [&'static str; 3] {
         ObjectId::Rule(_) => ["rule.create", "rule.change", "rule.delete"],
         ObjectId::Connection(_) => ["connection.create", "connection.change", "connection.delete"],
         ObjectId::Destination(_) => ["destination.create", "destination.change", "destination.delete"],
+        ObjectId::Stream(_) => ["event_stream.create", "event_stream.change", "event_stream.delete"],
         ObjectId::Secret(_) => ["secret.create", "secret.change", "secret.delete"],
     }
 }
@@ -84,7 +88,8 @@ pub(super) fn describe(view: &State, command: &BusCommand) -> AuditedChange {
                 None => AuditedChange::new("bus.cancel_replay", bus, Value::Null, json!({ "rules": names })),
             }
         }
-        BusCommand::Assign { .. } | BusCommand::Revoke { .. } | BusCommand::Record { .. } => {
+        BusCommand::At { command, .. } => describe(view, command),
+        BusCommand::Move { .. } | BusCommand::Assign { .. } | BusCommand::Revoke { .. } | BusCommand::Record { .. } => {
             AuditedChange::new("cluster.change", "", Value::Null, Value::Null)
         }
     }

@@ -112,7 +112,7 @@ fn binary(request: &HttpRequest, content_type: Option<&str>, body: &[u8]) -> Mem
 }
 
 async fn store(site: &AppState, bus: &BusSpec, events: &[NewEvent]) -> Answer {
-    let written = site.context.buses.put(bus, events).await;
+    let written = objects::put_events(site, bus, events).await;
     let stored = written.iter().filter(|written| written.is_ok()).count();
     let count =
         format!("{stored} of {} are known to be stored", counted(u64::try_from(events.len()).unwrap_or(0), "event"));
@@ -136,7 +136,7 @@ async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> A
     let (method, query) = (request.method().as_str(), request.query_string());
     let mut call = webhook::Request { method, query, headers: headers.collect(), sender, body: &[] };
     let (view, token) = (site.context.cluster.view(), call.token().unwrap_or_default());
-    let Some((source, settings)) = webhook::find(&view.catalog, &token) else {
+    let Some(source) = webhook::find(&view.catalog, &token) else {
         return Err(
             match site.gate.refuse(sender.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)), &token, Instant::now()) {
                 Error::Unauthenticated => Error::Forbidden("no webhook source has this token".to_owned()),
@@ -144,13 +144,13 @@ async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> A
             },
         );
     };
-    call.check(settings)
+    call.check(source.settings)
         .map_err(|what| Error::Forbidden(format!("source {} does not accept this {what}", source.name)))?;
-    let bus = objects::bus(&view, source.bus.as_str())?;
+    let bus = Arc::clone(&source.bus);
     let body = read_bytes(&request, payload, MAXIMUM_EVENT_BYTES).await?;
     call.body = &body;
-    let (account, stamp) = (Account::of_bus(&view, &bus.name), site.context.buses.stamp(&bus, sender));
-    let event = call.event(&crate::http::answer::random_id().to_ascii_lowercase(), source, &account, &stamp);
+    let (account, stamp) = (Account::of(&view, &bus.topic.instance), site.context.buses.stamp(&bus, sender));
+    let event = call.event(&crate::http::answer::random_id().to_ascii_lowercase(), &source, &account, &stamp);
     let id = event.id.parse();
     let mut answer = store(&site, &bus, &[event]).await?;
     answer
@@ -218,7 +218,7 @@ async fn replay(
     }
     let rules = rule_ids(&view, &bus, &rules)?;
     view.check_replay(&rules)?;
-    let replay = site.context.buses.replay_of(&bus, from, until).await?;
+    let replay = site.context.buses.replay_of(&view.primary_of(&bus.topic), from, until).await?;
     let events = counted(replay.spans.values().map(|span| span.end.abs_diff(span.start)).sum(), "event");
     let verb = if dry_run { "would read" } else { "reads" };
     let effects = rules
@@ -226,7 +226,11 @@ async fn replay(
         .map(|rule| format!("rule {rule} {verb} {events} again, and its targets get those that match"))
         .collect();
     if !dry_run {
-        site.change(&who, Command::Bus(BusCommand::Replay { rules, replay: Some(replay) })).await?;
+        site.change(
+            &who,
+            objects::at_primary(&view, Some(&bus.topic), BusCommand::Replay { rules, replay: Some(replay) }),
+        )
+        .await?;
     }
     Ok(json(&ChangePlan { dry_run, effects }))
 }

@@ -5,12 +5,17 @@ use std::time::Duration;
 
 use actix_web::HttpRequest;
 use actix_web::web::Payload;
+use causeway_bus::cloud_event::NewEvent;
 use causeway_bus::settings::{Checker, Fault};
-use causeway_core::bus::{BusCommand, BusRefusal, BusSpec, Object, ObjectId, Offsets, RuleId};
+use causeway_bus::topics::Written;
+use causeway_core::bus::{BusCommand, BusRefusal, BusSpec, EventSource, Object, ObjectId, Offsets, RuleId};
 use causeway_core::command::Command;
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
+use causeway_core::stream::DesiredState;
+use causeway_core::topic::{Endpoint, StartPosition};
 use causeway_dr::links::bus_topics;
 
 use crate::http::answer::{Error, RequestFault};
@@ -30,11 +35,12 @@ pub(crate) enum Noun {
     Connection,
     Destination,
     Secret,
+    Stream,
 }
 
 impl Noun {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Bus, Self::Source, Self::Rule, Self::Connection, Self::Destination, Self::Secret];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Bus, Self::Source, Self::Rule, Self::Connection, Self::Destination, Self::Secret, Self::Stream];
 
     pub(crate) fn of(id: &ObjectId) -> Self {
         match id {
@@ -44,6 +50,7 @@ impl Noun {
             ObjectId::Connection(_) => Self::Connection,
             ObjectId::Destination(_) => Self::Destination,
             ObjectId::Secret(_) => Self::Secret,
+            ObjectId::Stream(_) => Self::Stream,
         }
     }
 
@@ -55,6 +62,7 @@ impl Noun {
             Self::Connection => "/v1/connections",
             Self::Destination => "/v1/destinations",
             Self::Secret => "/v1/secrets",
+            Self::Stream => "/v1/event-streams",
         }
     }
 
@@ -71,6 +79,7 @@ impl Noun {
             }
             Self::Connection => ObjectId::Connection(parse(name)?),
             Self::Destination => ObjectId::Destination(parse(name)?),
+            Self::Stream => ObjectId::Stream(parse(name)?),
             Self::Secret => ObjectId::Secret(parse(name)?),
         })
     }
@@ -89,6 +98,7 @@ impl Noun {
             Self::Destination => {
                 checker.destination(&read_json(request, payload).await?).map(Arc::new).map(Object::Destination)
             }
+            Self::Stream => checker.event_stream(&read_json(request, payload).await?).map(Arc::new).map(Object::Stream),
             Self::Secret => checker.secret(&read_json(request, payload).await?).map(Arc::new).map(Object::Secret),
         };
         checked.map_err(invalid)
@@ -119,28 +129,42 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
     let (view, buses, id) = (site.context.cluster.view(), &site.context.buses, object.id());
     site.check_version(Command::Bus(BusCommand::Delete { id: id.clone() }).since())?;
     view.check_put(&object, expected)?;
+    let own_bus = match &object {
+        Object::Bus(bus) => Some(Arc::clone(bus)),
+        Object::Stream(stream) => stream.own_bus(),
+        _ => None,
+    };
+    if let Some(bus) = own_bus.filter(|_| expected.is_none()) {
+        buses.topics().ensure(&view.primary_of(&bus.topic), bus.queues).await?;
+    }
+    let topic_of = |bus| view.catalog.buses.get(bus).map(|bus| &bus.spec.topic);
+    let (named, origin) = match &object {
+        Object::Rule(rule) => (topic_of(&rule.id.bus).filter(|_| !rule.targets.is_empty()), None),
+        Object::Source(source) => (source.origin.topic(), Some(&source.origin)),
+        Object::Stream(stream) => match (&stream.source, view.catalog.streams.get(&stream.name)) {
+            (_, Some(before)) if before.spec.desired != DesiredState::Ready => (None, None),
+            (EventSource::Bus(bus), _) => (topic_of(bus), None),
+            (source, _) => (source.topic(), source.origin()),
+        },
+        _ => (None, None),
+    };
     let read = async {
-        match &object {
-            Object::Rule(rule) if !rule.targets.is_empty() => {
-                Some(buses.topics().offsets(&bus(&view, rule.id.bus.as_str()).ok()?.topic, None).await)
-            }
-            Object::Source(source) => Some(buses.start_of(source).await),
-            _ => None,
+        match (named, origin) {
+            (_, Some(origin)) if origin.start() != StartPosition::Latest => Ok(Offsets::new()),
+            (Some(named), _) => buses.topics().offsets(&view.primary_of(named), None).await,
+            (None, Some(origin)) => buses.kafka_ends(origin).await,
+            (None, None) => Ok(Offsets::new()),
         }
     };
-    let ends = match (&object, tokio::time::timeout(ENDS_TIMEOUT, read).await) {
-        (Object::Bus(bus), _) if expected.is_none() => {
-            buses.topics().ensure(&bus.topic, bus.queues).await.map(|()| Offsets::new())?
-        }
-        (_, Ok(None)) => Offsets::new(),
-        (_, Ok(Some(Ok(ends)))) => ends,
-        (_, failed) => {
-            let error = failed.ok().flatten().and_then(Result::err).map(|error| error.why);
+    let ends = match tokio::time::timeout(ENDS_TIMEOUT, read).await {
+        Ok(Ok(ends)) => ends,
+        failed => {
+            let error = failed.ok().and_then(Result::err).map(|error| error.why);
             tracing::warn!(object = %id, error, "the ends of its queues are unknown: it may deliver a few earlier events");
             Offsets::new()
         }
     };
-    site.change(who, Command::Bus(BusCommand::Put { object, expected, ends })).await?;
+    site.change(who, at_primary(&view, named, BusCommand::Put { object: object.clone(), expected, ends })).await?;
     tracing::info!(object = %id, new = expected.is_none(), user = %who.user, "stored");
     if matches!(id, ObjectId::Bus(_)) && expected.is_none() {
         // Its topic may be a closed copy at a standby, and the first event must not wait for the periodic check.
@@ -148,4 +172,24 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
         _ = tokio::time::timeout(ENDS_TIMEOUT, bus_topics::open(&site.context.instances, &view, &|| true)).await;
     }
     Ok(())
+}
+
+/// A command with offsets that were read at the primary of a topic.
+pub(crate) fn at_primary(view: &State, named: Option<&Endpoint>, command: BusCommand) -> Command {
+    Command::Bus(match named.map(|named| view.primary_of(named)).filter(|used| Some(used) != named) {
+        Some(topic) => BusCommand::At { topic, command: Box::new(command) },
+        None => command,
+    })
+}
+
+/// Stores events on a bus. During a switchover it first learns the latest state, so that no event goes to the old
+/// primary after another node has answered from the new one.
+pub(crate) async fn put_events(site: &AppState, bus: &BusSpec, events: &[NewEvent]) -> Vec<Written> {
+    let cluster = &site.context.cluster;
+    let is_leaving = |link: &Link| link.operation.as_ref().is_some_and(|operation| operation.to != link.primary);
+    if cluster.view().link_of(&bus.topic).is_some_and(|(link, _)| is_leaving(link)) {
+        // Without a majority the events are stored all the same, and copied if the primary has changed.
+        _ = tokio::time::timeout(ENDS_TIMEOUT, cluster.catch_up()).await;
+    }
+    site.context.buses.put(bus, events).await
 }

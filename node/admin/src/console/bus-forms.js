@@ -5,19 +5,19 @@ import { change, saving } from "./change.js";
 import { secretInput } from "./instances.js";
 import { t } from "./texts.js";
 
-const nameField = (existing) => ({ path: "name", label: t("Name"), required: true, fixed: Boolean(existing) });
+export const nameField = (existing) => ({ path: "name", label: t("Name"), required: true, fixed: Boolean(existing) });
 const DESCRIPTION = { path: "description", label: t("Description"), more: true };
 // Parameters that few targets need.
 const RARE =
   /^(ca_certificate|token|api_key|client_|method|headers|query|sasl_|security_|addressing|message_id|sharding_key|properties|tls)/;
 
-async function existingObject(to) {
+export async function existingObject(to) {
   const { answer, version } = await read({ to });
   return { to, version, value: answer.settings };
 }
 
 // Opens the form of an object. `form` makes its options from the object, if that exists.
-async function editObject(kind, segments, title, form) {
+export async function editObject(kind, segments, title, form) {
   const name = segments.at(-1);
   const existing = name && (await existingObject(`/v1/${kind}/${segments.map(encodeURIComponent).join("/")}`));
   const { value, ...options } = await form(existing);
@@ -72,6 +72,31 @@ export function editRule(bus, name) {
   }));
 }
 
+// The fields of each kind of source, below `prefix`. They are shown while the field `kind` chooses theirs.
+export function originFields(prefix, existing, instances, connections) {
+  const of = (kind, key, field) => ({
+    path: `${prefix}${kind}.${key}`,
+    when: (value) => value.kind === kind,
+    ...field,
+  });
+  return [
+    of("rocketmq", "instance", { label: t("Instance"), kind: "select", options: instances, required: true }),
+    of("rocketmq", "topic", { label: t("Topic"), required: true }),
+    of("rocketmq", "tag", { label: t("Tags"), example: "paid || shipped" }),
+    !existing && of("rocketmq", "start", { label: t("Start with"), kind: "start" }),
+    of("webhook", "addresses", {
+      label: t("Only from these addresses"),
+      kind: "list",
+      hint: t("Leave it empty for any."),
+    }),
+    of("schedule", "cron", { label: t("Cron expression"), required: true, example: "0 */5 * * * *" }),
+    of("schedule", "time_zone", { label: t("Time zone"), example: "GMT+8:00" }),
+    of("schedule", "data", { label: t("Data as JSON"), kind: "area" }),
+    of("kafka", "connection", { label: t("Connection"), kind: "select", options: connections, required: true }),
+    of("kafka", "topic", { label: t("Topic"), required: true }),
+  ];
+}
+
 export function editSource(bus, name) {
   return editObject("sources", [name], t("New source"), async (existing) => {
     const kinds = [
@@ -83,27 +108,13 @@ export function editSource(bus, name) {
     ];
     if (existing)
       existing.value.kind = kinds.map(([kind]) => kind).find((kind) => existing.value[kind]) ?? "application";
-    const of = (kind, key, field) => ({ path: `${kind}.${key}`, when: (value) => value.kind === kind, ...field });
     const [instances, connections] = await Promise.all([names("/v1/instances"), names("/v1/connections")]);
     return {
       value: { bus },
       fields: [
         nameField(existing),
         { path: "kind", label: t("Events come from"), kind: "select", options: kinds, fixed: Boolean(existing) },
-        of("rocketmq", "instance", { label: t("Instance"), kind: "select", options: instances, required: true }),
-        of("rocketmq", "topic", { label: t("Topic"), required: true }),
-        of("rocketmq", "tag", { label: t("Tags"), example: "paid || shipped" }),
-        !existing && of("rocketmq", "start", { label: t("Start with"), kind: "start" }),
-        of("webhook", "addresses", {
-          label: t("Only from these addresses"),
-          kind: "list",
-          hint: t("Leave it empty for any."),
-        }),
-        of("schedule", "cron", { label: t("Cron expression"), required: true, example: "0 */5 * * * *" }),
-        of("schedule", "time_zone", { label: t("Time zone"), example: "GMT+8:00" }),
-        of("schedule", "data", { label: t("Data as JSON"), kind: "area" }),
-        of("kafka", "connection", { label: t("Connection"), kind: "select", options: connections, required: true }),
-        of("kafka", "topic", { label: t("Topic"), required: true }),
+        ...originFields("", existing, instances, connections),
         DESCRIPTION,
       ],
       request: ({ kind, ...value }) => saving("/v1/sources", existing)(value),
@@ -160,6 +171,56 @@ async function typeFields(isWanted, existing) {
   ];
 }
 
+export async function targetFields(existing) {
+  const [fields, instances] = await Promise.all([typeFields(() => true, existing), names("/v1/instances")]);
+  const hasTopic = (value) => value.dead_letters?.instance;
+  return [
+    ...fields,
+    {
+      path: "retry",
+      label: t("Retry policy"),
+      kind: "select",
+      more: true,
+      options: [
+        ["exponential_decay_retry", t("For a day, less and less often")],
+        ["backoff_retry", t("Three times")],
+      ],
+    },
+    !existing?.dead_letters?.bus && {
+      path: "dead_letters.instance",
+      label: t("Instance for dead letters"),
+      kind: "select",
+      more: true,
+      options: [["", t("none")], ...instances],
+    },
+    !existing?.dead_letters?.bus && {
+      path: "dead_letters.topic",
+      label: t("Topic for dead letters"),
+      more: true,
+      when: hasTopic,
+    },
+    {
+      path: "errors_tolerance",
+      label: t("After the last retry"),
+      kind: "select",
+      more: true,
+      options: [
+        ["", t("Default")],
+        ["none", t("Stop, and wait for a decision")],
+        ["all", t("Go on")],
+      ],
+    },
+    {
+      path: "concurrency",
+      label: t("Requests in flight"),
+      kind: "number",
+      more: true,
+      hint: t("Only 1 keeps the order."),
+    },
+    { path: "events_per_second", label: t("At most so many events a second"), kind: "number", more: true },
+  ];
+}
+
 const ruleAt = (bus, rule) => existingObject(path`/v1/rules/${bus}/${rule}`);
 const withTargets = (rule, targets) => saving(null, rule)({ ...rule.value, targets });
 
@@ -167,56 +228,12 @@ export async function editTarget(bus, ruleName, id) {
   const rule = await ruleAt(bus, ruleName);
   const { targets = [] } = rule.value;
   const existing = targets.find((target) => target.id === id);
-  const [fields, instances] = await Promise.all([typeFields(() => true, existing), names("/v1/instances")]);
-  const hasTopic = (value) => value.dead_letters?.instance;
   change({
     title: existing ? t("Edit {}", id) : t("Add a target to {}", ruleName),
     value: existing ?? { type: "http" },
     fields: [
       { path: "id", label: t("Name"), required: true, fixed: Boolean(existing) },
-      ...fields,
-      {
-        path: "retry",
-        label: t("Retry policy"),
-        kind: "select",
-        more: true,
-        options: [
-          ["exponential_decay_retry", t("For a day, less and less often")],
-          ["backoff_retry", t("Three times")],
-        ],
-      },
-      !existing?.dead_letters?.bus && {
-        path: "dead_letters.instance",
-        label: t("Instance for dead letters"),
-        kind: "select",
-        more: true,
-        options: [["", t("none")], ...instances],
-      },
-      !existing?.dead_letters?.bus && {
-        path: "dead_letters.topic",
-        label: t("Topic for dead letters"),
-        more: true,
-        when: hasTopic,
-      },
-      {
-        path: "errors_tolerance",
-        label: t("After the last retry"),
-        kind: "select",
-        more: true,
-        options: [
-          ["", t("Default")],
-          ["none", t("Stop, and wait for a decision")],
-          ["all", t("Go on")],
-        ],
-      },
-      {
-        path: "concurrency",
-        label: t("Requests in flight"),
-        kind: "number",
-        more: true,
-        hint: t("Only 1 keeps the order."),
-      },
-      { path: "events_per_second", label: t("At most so many events a second"), kind: "number", more: true },
+      ...(await targetFields(existing)),
     ],
     request: (target) =>
       withTargets(rule, existing ? targets.map((each) => (each === existing ? target : each)) : [...targets, target]),

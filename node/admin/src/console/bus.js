@@ -26,7 +26,9 @@ import { t } from "./texts.js";
 export default async function show(page) {
   const { name } = page;
   const to = path`/v1/buses/${name}`;
-  const { settings } = await get(to);
+  const { settings, status = [] } = await get(to);
+  // Its targets have followed the link of its instance, if that has moved.
+  const instance = status.find(({ rule, state }) => rule && state === "running")?.instance ?? settings.instance;
   const node = el("div", { class: "view" });
   const buttons = mayAll("operator") && [
     button(
@@ -41,12 +43,7 @@ export default async function show(page) {
     [["rules", t("Rules and sources")], mayAll("operator") && ["events", t("Events")]],
     isEvents ? "events" : "rules",
   );
-  put(
-    page.root,
-    heading(name, format.joined(t("kept on {}", settings.instance), settings.description), buttons),
-    parts,
-    node,
-  );
+  put(page.root, heading(name, format.joined(t("kept on {}", instance), settings.description), buttons), parts, node);
   if (isEvents) return showEvents(name, node);
   const own = async (kind) => (await list(`/v1/${kind}`)).filter((item) => item.settings.bus === name);
   await page.load(async () => {
@@ -71,7 +68,7 @@ export default async function show(page) {
 }
 
 // Why a target or source stands still, what it has lost, and the decisions about it.
-function trouble(status, to) {
+export function trouble(status, to) {
   if (!status) return null;
   const { counts, stop, why, replay_events: replaying } = status;
   const decide = (label, skip) => {
@@ -105,22 +102,23 @@ function trouble(status, to) {
   );
 }
 
-const figures = (statusOf) => [
+export const figures = (statusOf) => [
   [t("State"), (item) => badge(statusOf(item)?.state ?? "ready")],
   [t("Lag"), (item) => (statusOf(item) ? format.count(statusOf(item).lag_events) : "–"), "number"],
   [t("Delivered"), (item) => format.count(statusOf(item)?.counts.delivered) ?? "–", "number"],
 ];
 
+export const place = ({ type, parameters = {} }) =>
+  format.joined(
+    type,
+    ...["url", "address", "connection", "destination", "topic", "bus"].map(
+      (key) => typeof parameters[key] === "string" && parameters[key],
+    ),
+  );
+
 function rule({ settings: { bus, name, pattern, enabled, description, targets = [] }, status = [] }) {
   const to = path`/v1/rules/${bus}/${name}`;
   const statusOf = ({ id }) => status.find((each) => each.name === id);
-  const place = ({ type, parameters = {} }) =>
-    format.joined(
-      type,
-      ...["url", "address", "connection", "destination", "topic", "bus"].map(
-        (key) => typeof parameters[key] === "string" && parameters[key],
-      ),
-    );
   const columns = [
     [t("Event target"), (target) => [target.id, aside(place(target))]],
     ...figures(statusOf),
@@ -174,18 +172,19 @@ function rule({ settings: { bus, name, pattern, enabled, description, targets = 
   );
 }
 
+export const origin = ({ settings: { rocketmq, kafka, schedule, webhook }, webhook_path: hook }) => {
+  if (webhook)
+    return hook ? el("details", {}, el("summary", {}, t("Webhook")), code(location.origin + hook)) : t("Webhook");
+  return rocketmq
+    ? `RocketMQ · ${format.end(rocketmq)}`
+    : kafka
+      ? `Kafka · ${kafka.topic}`
+      : schedule
+        ? code(schedule.cron)
+        : t("An application");
+};
+
 function sourceTable(sources) {
-  const origin = ({ settings: { rocketmq, kafka, schedule, webhook }, webhook_path: hook }) => {
-    if (webhook)
-      return hook ? el("details", {}, el("summary", {}, t("Webhook")), code(location.origin + hook)) : t("Webhook");
-    return rocketmq
-      ? `RocketMQ · ${format.end(rocketmq)}`
-      : kafka
-        ? `Kafka · ${kafka.topic}`
-        : schedule
-          ? code(schedule.cron)
-          : t("An application");
-  };
   const to = ({ name }) => path`/v1/sources/${name}`;
   const columns = [
     [t("Event source"), (source) => [source.name, el("div", { class: "aside" }, origin(source))]],

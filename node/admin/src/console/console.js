@@ -22,6 +22,7 @@ const SECTIONS = [
   ["streams", t("Streams"), anybody, "./streams.js", "./stream.js", "./stream-form.js"],
   ["links", t("Links"), anybody, "./links.js", "./link.js"],
   ["sites", t("Sites"), anybody, "./sites.js", "./site.js"],
+  ["event-streams", t("Event streams"), () => mayAll("viewer"), "./event-streams.js"],
   ["buses", t("Event buses"), () => mayAll("viewer"), "./buses.js", "./bus.js"],
   ["messages", t("Messages"), () => may("operator"), "./messages.js"],
   ["instances", t("Instances"), anybody, "./instances.js"],

@@ -30,9 +30,11 @@ export default function show(page) {
       troubled &&
         notice(
           readers.faulted ? "faulted" : "blocked",
-          t("A target or source of a bus needs attention."),
+          t("A target, source or event stream needs attention."),
           " ",
           link("/buses", t("Event buses")),
+          " · ",
+          link("/event-streams", t("Event streams")),
         ),
       totals.streams === 0 && links.length === 0 && firstSteps(overview),
       flows.length > 0 &&

@@ -3,6 +3,7 @@
 import { get, list, path, read, send } from "./api.js";
 import { change, saving } from "./change.js";
 import { el, put, update } from "./elements.js";
+import { createButton } from "./event-streams.js";
 import { Form, submitting } from "./form.js";
 import * as format from "./format.js";
 import { excerpt } from "./message.js";
@@ -239,7 +240,8 @@ export default async function show(page) {
         items.map((topic) => el("option", { value: topic })),
       );
   };
-  put(page.root, heading(title), el("div", { class: "columns", input }, left, preview.node));
+  const other = !existing && createButton(t("Other sources and targets: Kafka, HTTP, databases"));
+  put(page.root, heading(title, null, other), el("div", { class: "columns", input }, left, preview.node));
   open(existing ? 1 : 0);
   input();
   page.load(() => preview.load(), 5);

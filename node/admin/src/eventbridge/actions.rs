@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use causeway_api::stream::{CreateStream, PlaceSettings};
+use causeway_core::bus::{EventStreamSpec, Stored};
 use causeway_core::command::{Command, ExpectedStream};
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream, StreamSpec};
@@ -51,6 +53,13 @@ pub const ACTIONS: [(&str, Role, &str); 12] = [
 /// Contents of `Data` in the response. None for most changes.
 pub(super) type Answer = Result<Option<Value>, Fault>;
 
+/// What an event streaming is here.
+enum Listed<'v> {
+    Stream(&'v Stream),
+    Link(&'v Link),
+    Events(&'v EventStreamSpec),
+}
+
 /// An action in execution.
 pub(super) struct Action<'a> {
     pub(super) site: &'a AppState,
@@ -71,6 +80,9 @@ impl Action<'_> {
         }
         let known = ACTIONS.iter().find(|(known, ..)| *known == name);
         permission::expect_role(self.who, known.map_or(Role::Viewer, |(_, role, _)| *role))?;
+        if let Some(answer) = self.run_on_event_stream(name).await {
+            return answer;
+        }
         let view = self.view();
         if let Some(link) = self.parameters.text("EventStreamingName").and_then(|name| progress::find(&view, name)) {
             let link_name = link.spec.name.clone();
@@ -124,6 +136,9 @@ impl Action<'_> {
         }
         if self.is_about_progress() {
             return self.put_link(None).await;
+        }
+        if self.is_about_events() {
+            return self.put_event_stream(None).await;
         }
         let mut described = Described::read(self.parameters)?;
         // Missing run options get the defaults of EventBridge, which differ from those of Causeway.
@@ -226,11 +241,24 @@ impl Action<'_> {
         });
         let links =
             progress::all(&view).filter(|link| source.is_none() && sink.is_none() && has_tags(&link.spec.about.labels));
-        let streams = streams.map(|stream| (stream.spec.name.to_string(), Ok(stream)));
-        let all = streams.chain(links.map(|link| (link.spec.name.to_string(), Err(link)))).collect();
-        let page = page_of(self.parameters, "NamePrefix", "EventStreamings", all, |either| match either {
-            Ok(stream) => shown(&view, stream, &survey_one(&view, &self.site.context.board, stream).condition),
-            Err(link) => progress::shown(&view, link),
+        let is_any =
+            |place: &Option<PlaceSettings>, end: Option<_>| end.map_or(place.is_none(), |end| is_at(place, end));
+        let events = view.catalog.streams.values().map(|stored| &*stored.spec).filter(|stream| {
+            self.who.sees_everything()
+                && is_any(&source, stream.source.topic())
+                && is_any(&sink, stream.target.topic.as_ref())
+                && has_tags(&stream.about.labels)
+        });
+        let all = streams
+            .map(|stream| (stream.spec.name.to_string(), Listed::Stream(stream)))
+            .chain(links.map(|link| (link.spec.name.to_string(), Listed::Link(link))))
+            .chain(events.map(|stream| (stream.name.to_string(), Listed::Events(stream))));
+        let page = page_of(self.parameters, "NamePrefix", "EventStreamings", all.collect(), |listed| match listed {
+            Listed::Stream(stream) => {
+                shown(&view, stream, &survey_one(&view, &self.site.context.board, stream).condition)
+            }
+            Listed::Link(link) => progress::shown(&view, link),
+            Listed::Events(stream) => self.shown_event_streaming(&view, stream),
         });
         Ok(Some(page?))
     }
@@ -290,39 +318,47 @@ impl Action<'_> {
         let names = self.parameters.list("ResourceId");
         let found = names
             .iter()
+            .filter(|name| self.event_stream(name).is_none())
             .map(|name| find(view, name).map_err(|fault| Fault::answered("ResourceNotExist", fault.message)));
         found.collect()
     }
 
-    async fn tag(&self) -> Answer {
-        let view = self.view();
-        let tags: BTreeMap<String, String> =
-            self.parameters.pairs("Tag").into_iter().chain(self.parameters.pairs("Tags")).collect();
-        for stream in self.resources(&view)? {
-            self.annotate(stream, |request| request.about.labels.extend(tags.clone())).await?;
+    /// Event streams named by such a request.
+    fn event_resources(&self) -> Vec<Stored<EventStreamSpec>> {
+        self.parameters.list("ResourceId").iter().filter_map(|name| self.event_stream(name)).collect()
+    }
+
+    async fn change_labels(&self, change: impl Fn(&mut BTreeMap<String, String>)) -> Answer {
+        for stream in self.resources(&self.view())? {
+            self.annotate(stream, |request| change(&mut request.about.labels)).await?;
+        }
+        for stream in self.event_resources() {
+            self.change_event_stream(&stream, |request| change(&mut request.about.labels)).await?;
         }
         Ok(None)
+    }
+
+    async fn tag(&self) -> Answer {
+        self.change_labels(|labels| {
+            labels.extend(self.parameters.pairs("Tag").into_iter().chain(self.parameters.pairs("Tags")))
+        })
+        .await
     }
 
     async fn untag(&self) -> Answer {
-        let view = self.view();
         let (names, all) = (self.parameters.list("TagKey"), self.parameters.text("All"));
         let all = all.is_some_and(|all| all.eq_ignore_ascii_case("true"));
-        for stream in self.resources(&view)? {
-            self.annotate(stream, |request| {
-                request.about.labels.retain(|name, _| !all && !names.contains(name));
-            })
-            .await?;
-        }
-        Ok(None)
+        self.change_labels(|labels| labels.retain(|name, _| !all && !names.contains(name))).await
     }
 
     fn tags(&self) -> Answer {
-        let view = self.view();
-        let tags = self.resources(&view)?.into_iter().flat_map(|stream| {
-            stream.spec.about.labels.iter().map(|(name, value)| {
+        let (view, events) = (self.view(), self.event_resources());
+        let streams = self.resources(&view)?.into_iter().map(|stream| (&stream.spec.name, &*stream.spec.about));
+        let all = streams.chain(events.iter().map(|stream| (&stream.spec.name, &stream.spec.about)));
+        let tags = all.flat_map(|(id, about)| {
+            about.labels.iter().map(move |(name, value)| {
                 json!({
-                    "ResourceType": RESOURCE_TYPE, "ResourceId": stream.spec.name, "TagKey": name, "TagValue": value,
+                    "ResourceType": RESOURCE_TYPE, "ResourceId": id, "TagKey": name, "TagValue": value,
                 })
             })
         });
@@ -330,7 +366,7 @@ impl Action<'_> {
     }
 }
 
-fn already_there(name: &Name) -> Fault {
+pub(super) fn already_there(name: &Name) -> Fault {
     Fault::answered(
         "EventStreamingAlreadyExist",
         format!("The name [{name}] of event streaming in request is already exist!"),

@@ -7,7 +7,9 @@ mod connections;
 mod events;
 mod members;
 mod rules;
+mod sinks;
 mod sources;
+mod streams;
 mod targets;
 
 use std::sync::Arc;

@@ -162,7 +162,7 @@ fn status(desired: DesiredState, condition: &Condition, has_run: bool) -> &'stat
 }
 
 /// True if the cause of a blocked stream lasts until a user fixes it.
-fn needs_somebody(code: Option<ErrorCode>) -> bool {
+pub(super) fn needs_somebody(code: Option<ErrorCode>) -> bool {
     use ErrorCode as Code;
     let ends_by_itself = [Code::Unreachable, Code::Busy, Code::TimedOut, Code::Unavailable, Code::NetworkLimited];
     code.is_some_and(|code| !ends_by_itself.contains(&code))

@@ -65,17 +65,7 @@ impl Described {
     /// # Errors
     /// The first [`Fault`].
     pub(super) fn read(parameters: &Parameters) -> Result<Self, Fault> {
-        let transforms: Option<Vec<Value>> = parameters.object("Transforms")?;
-        if transforms.is_some_and(|transforms| !transforms.is_empty()) {
-            let why = "functions outside are not called; say with Form, Value and Template of the sink what changes";
-            return Err(Fault::invalid("Transforms", why));
-        }
-        if parameters.text("Metadata").is_some_and(|text| text.trim() != "{}") {
-            return Err(Fault::invalid(
-                "Metadata",
-                "only RocketMQ sources are known: say with Source where events come from",
-            ));
-        }
+        expect_no_functions(parameters)?;
         let source: Source = parameters.object("Source")?.ok_or_else(|| Fault::missing("Source"))?;
         let sink: Sink = parameters.object("Sink")?.ok_or_else(|| Fault::missing("Sink"))?;
         Ok(Self {
@@ -162,6 +152,19 @@ impl Described {
             },
         }
     }
+}
+
+/// Refuses the parameters that need services of the cloud.
+pub(super) fn expect_no_functions(parameters: &Parameters) -> Result<(), Fault> {
+    let transforms: Option<Vec<Value>> = parameters.object("Transforms")?;
+    if transforms.is_some_and(|transforms| !transforms.is_empty()) {
+        let why = "functions outside are not called; say with Form, Value and Template of the sink what changes";
+        return Err(Fault::invalid("Transforms", why));
+    }
+    if parameters.text("Metadata").is_some_and(|text| text.trim() != "{}") {
+        return Err(Fault::invalid("Metadata", "say with Source where events come from"));
+    }
+    Ok(())
 }
 
 /// Reads the filters. `FilterType` selects one of them; without it both apply.

@@ -119,7 +119,7 @@ fn every_fault_names_its_member() {
     }
     let read = |form: &str| Described::read(&Parameters::read("", form.as_bytes())).unwrap_err().message;
     assert!(read("Transforms=%5B%7B%7D%5D").contains("functions outside are not called"));
-    assert!(read("Metadata=%7B%22a%22%3A1%7D").contains("only RocketMQ sources"));
+    assert!(read("Metadata=%7B%22a%22%3A1%7D").contains("say with Source"));
 }
 
 #[test]

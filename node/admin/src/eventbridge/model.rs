@@ -7,7 +7,7 @@ use causeway_core::rules::FieldRule;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-/// Source of the messages. Only RocketMQ is supported.
+/// Source of a stream that copies messages. `buses::streams` reads the other kinds.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Source {
@@ -15,7 +15,7 @@ pub(super) struct Source {
     pub(super) rocketmq: SourceRocketmq,
 }
 
-/// Destination of the messages. Only RocketMQ is supported.
+/// Its destination.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Sink {

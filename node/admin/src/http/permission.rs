@@ -78,11 +78,14 @@ fn needed(method: &Method, path: &str) -> Needed {
         ("buses", false, [_, "events"]) => of_streams(Role::Operator),
         ("buses", true, [_, "events"]) => of_cluster(Role::Operator),
         (
-            "buses" | "sources" | "rules" | "targets" | "connections" | "destinations" | "secrets" | "allow-list",
+            "buses" | "event-streams" | "sources" | "rules" | "targets" | "connections" | "destinations" | "secrets"
+            | "allow-list",
             true,
             _,
         ) => of_cluster(Role::Viewer),
-        ("buses" | "sources" | "rules" | "connections" | "destinations", false, _) => of_cluster(Role::Operator),
+        ("buses" | "event-streams" | "sources" | "rules" | "connections" | "destinations", false, _) => {
+            of_cluster(Role::Operator)
+        }
         ("streams", true, [_, "failures"]) | ("instances", true, [_, "topics" | "messages" | "message"]) => {
             of_streams(Role::Operator)
         }

@@ -20,6 +20,7 @@ use causeway_dr::links::primary::open_transactions;
 use causeway_dr::links::scope::{brokers_at, topics_at};
 use causeway_dr::text::counted;
 use causeway_replication::rocketmq::queue_of;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_rocketmq::Client;
 use causeway_rocketmq::wire::record::Record;
 use futures::StreamExt as _;
@@ -153,6 +154,7 @@ async fn of_queue(
     let queue = queue_of(&stream.spec.source.topic, &source);
     let next = checkpoint.source_next;
     let (found, is_cut) = from(client, &queue, next, (MOST_OF_A_QUEUE, bytes)).await?;
+    let primary = LoopTarget::new(primary, &stream.spec.target.topic);
     let own: Vec<&Record> =
         found.iter().map(|found| &found.record).filter(|record| !came_from(record, primary)).collect();
     // If there is more after the section that was read, copies from the other instance at its end are skipped as well.
@@ -172,8 +174,8 @@ async fn of_queue(
     Ok((Some((id.clone(), divergent)), is_cut))
 }
 
-/// True if a message was copied from this instance.
-fn came_from(record: &Record, instance: InstanceIdentity) -> bool {
+/// True if a message was copied from this topic.
+fn came_from(record: &Record, topic: LoopTarget) -> bool {
     let provenance = record.property(PROPERTY).and_then(|property| Provenance::parse(property).ok());
-    provenance.is_some_and(|provenance| provenance.chain.contains(&instance))
+    provenance.is_some_and(|provenance| topic.is_passed(record, &provenance))
 }

@@ -7,6 +7,7 @@ use causeway_api::rule::RuleFilter;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::topic::{Endpoint, QueueId};
 use causeway_replication::namespace;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_rules::event::Names;
 
 use crate::http::answer::{Answer, Error, json};
@@ -53,8 +54,11 @@ async fn preview(site: Data<AppState>, who: Identity, request: HttpRequest, payl
     let every_filter =
         RuleFilter { tag: Some(rules.tag_expression.clone()), sql: rules.sql.clone(), pattern: rules.pattern.clone() };
     // No instance has the identity 0, so without a target no message counts as already copied to it.
-    let target = checked.target.as_ref().and_then(|end| view.instances.get(&end.instance));
-    let target = target.map_or(InstanceIdentity(0), |instance| instance.identity);
+    let target = checked
+        .target
+        .as_ref()
+        .and_then(|end| Some(LoopTarget::new(view.instances.get(&end.instance)?.identity, &end.topic)));
+    let target = target.unwrap_or(InstanceIdentity(0).into());
     let trial = Trial::new(rules, &every_filter, names, target).map_err(Error::Invalid)?;
     Ok(json(&PreviewAnswer { messages: found.iter().map(|found| previewed(&trial, found)).collect() }))
 }

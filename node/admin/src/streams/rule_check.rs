@@ -8,6 +8,7 @@ use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
 use causeway_dr::text::counted;
 use causeway_replication::namespace;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_rocketmq::Client;
 use causeway_rules::event::Names;
 
@@ -31,7 +32,7 @@ pub(crate) async fn check(source: &Client, view: &State, spec: &StreamSpec) -> O
     let names = Names { region, account: "", instance, topic: &topic };
     let Rules { tag_expression, sql, pattern, .. } = &*spec.rules;
     let filter = RuleFilter { tag: Some(tag_expression.clone()), sql: sql.clone(), pattern: pattern.clone() };
-    let trial = Trial::new(&spec.rules, &filter, names, target).ok()?;
+    let trial = Trial::new(&spec.rules, &filter, names, LoopTarget::new(target, &spec.target.topic)).ok()?;
     let verdicts: Vec<Vec<RuleVerdict>> = found.iter().map(|found| trial.judge(&found.record).rules).collect();
     finding(&verdicts)
 }

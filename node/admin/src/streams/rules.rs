@@ -90,7 +90,7 @@ fn on_message(asked: &RuleTest, message: &RuleMessage, faults: &mut Vec<RequestF
     }
     let names = Names { region: &message.region, account: "", instance: &message.instance, topic: &message.topic };
     // No instance has the identity 0, so the message never counts as already copied to the target.
-    match Trial::new(&rules, &asked.filter, names, InstanceIdentity(0)) {
+    match Trial::new(&rules, &asked.filter, names, InstanceIdentity(0).into()) {
         Ok(trial) => {
             let Ruling { rules, outgoing } = trial.judge(&record);
             Some(RuleTestAnswer { outcome: together(&rules), rules, outgoing })

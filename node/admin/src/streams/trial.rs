@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use causeway_api::rule::MessageView;
-use causeway_api::rule::{RuleFilter, RuleKind, RuleOutcome, RuleVerdict};
-use causeway_core::ids::InstanceIdentity;
+use causeway_api::rule::{MessageView, RuleFilter, RuleKind, RuleOutcome, RuleVerdict};
 use causeway_core::rules::Rules;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_replication::transform::record_message::RecordMessage;
 use causeway_replication::transform::rulebook::{RuleContext, Rulebook, Tried, USUAL_MESSAGE_BYTES};
 use causeway_rocketmq::wire::properties;
@@ -44,7 +43,7 @@ impl Trial {
         rules: &Rules,
         asked: &RuleFilter,
         names: Names<'_>,
-        target: InstanceIdentity,
+        target: LoopTarget,
     ) -> Result<Self, Vec<RequestFault>> {
         let mut faults = Vec::new();
         let filters = Filters::compile(asked, &mut faults);

@@ -20,10 +20,10 @@ use super::{Delivery, Lane, Pending, Unfinished};
 use crate::cloud_event::{NewEvent, index_key};
 use crate::open::hide_secrets;
 use crate::rocketmq_target::{HOPS_PROPERTY, QUEUES};
-use crate::run::{Ended, waits};
-use crate::status::cause;
 use crate::topics::{Message, NotWritten, Written, hash};
 use crate::trace::Record;
+use causeway_runtime::readers::cause::cause;
+use causeway_runtime::readers::run::{Ended, waits};
 
 /// Timeout for one attempt, with connecting.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,10 +63,11 @@ impl Delivery<'_> {
         while let Some(first) = pending.first().map(|event| event.offset) {
             let Attempt { at, took, outcomes } = self.attempt(&pending).await.map_err(|Ended| ended(first))?;
             let record = |event: &Pending, state, answer: &str| {
-                if let Ok(Ok(id)) = self.bus.traces.then_some(event.event.as_ref().map(Event::id)).ok_or(()) {
-                    let (id, queue, answer) = (id.to_owned(), lane.queue.clone(), self.hide_secrets(answer));
-                    let (offset, replay, milliseconds) = (event.offset, lane.replay.is_some(), took.as_millis());
-                    self.recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
+                if let (Some(recorder), Ok(delivered)) = (&self.recorder, &event.event) {
+                    let (queue, offset) = event.original.clone().unwrap_or_else(|| (lane.queue.clone(), event.offset));
+                    let (id, answer) = (delivered.id().to_owned(), self.hide_secrets(answer));
+                    let (replay, milliseconds) = (lane.replay.is_some(), took.as_millis());
+                    recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
                 }
             };
             let (mut left, mut wait, mut delivered) = (Vec::<Pending>::new(), Duration::ZERO, 0);
@@ -128,8 +129,11 @@ impl Delivery<'_> {
 
     /// Sends the first events, up to one that cannot be read.
     async fn attempt(&self, pending: &[Pending]) -> Result<Attempt, Ended> {
-        let events: Vec<Event> = pending.iter().map_while(|pending| pending.event.clone().ok()).collect();
-        if let Some(Pending { event: Err((_, why)), .. }) = pending.first() {
+        let events: Vec<Event> = pending
+            .iter()
+            .map_while(|pending| pending.event.clone().ok().filter(|_| pending.refused.is_none()))
+            .collect();
+        if let Some(Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. }) = pending.first() {
             self.run.may_send()?;
             return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::Never(why.clone())] });
         }
@@ -194,7 +198,7 @@ impl Delivery<'_> {
     }
 
     async fn write_dead_letter(&self, place: &DeadLetters, lane: &Lane, event: &Pending, why: &str) -> Written {
-        let buses = &self.run.buses;
+        let buses = &self.writer.buses;
         let written = match (place, &event.event) {
             (DeadLetters::Bus(_), Err((_, why))) => return Err(NotWritten::Refused(why.clone())),
             (DeadLetters::Bus(name), Ok(event)) => {
@@ -204,7 +208,7 @@ impl Delivery<'_> {
                 };
                 let bus = bus.ok_or_else(missing)?;
                 let letter = NewEvent::forward(event, &buses.stamp(&bus, None)).map_err(NotWritten::Refused)?;
-                buses.put(&bus, &[letter]).await
+                self.writer.put(&bus, &[letter]).await
             }
             (DeadLetters::Topic(topic), event) => {
                 let (body, id, hops) = match event {
@@ -224,7 +228,7 @@ impl Delivery<'_> {
                     let _ = properties::append(name, value.as_bytes(), &mut own);
                 }
                 let letter = Message { body, properties: own.freeze(), hash: hash(lane.queue.as_bytes()) };
-                buses.topics.write(topic, QUEUES, &[letter]).await
+                self.writer.write(topic, QUEUES, &[letter]).await
             }
         };
         written.into_iter().collect()

@@ -306,14 +306,16 @@ impl Checker<'_> {
     /// Refuses a new address of a connection or an API destination while a target would send its own secrets there.
     pub(super) fn refuse_move(&mut self, field: &str, moved: &ObjectId) {
         let view = self.view;
-        for rule in view.catalog.rules.values().map(|rule| &rule.spec) {
-            for target in rule.targets.iter().filter(|target| target.uses.as_ref() == Some(moved) && has_secret(target))
+        for id in view.readers.keys() {
+            if view
+                .catalog
+                .target_of(id)
+                .is_some_and(|target| target.uses.as_ref() == Some(moved) && has_secret(target))
             {
-                let name = format!("{}/{}", rule.id, target.id);
                 self.refuse(
                     field,
                     format_args!(
-                        "target {name} would send its sealed secret to the new address: remove that from the target \
+                        "{id} would send its sealed secret to the new address: remove that from the target \
                          first, or write secret:NAME there"
                     ),
                 );

@@ -13,6 +13,7 @@ use causeway_targets::kinds::{Driver, Kind};
 use super::parameters::shown_in;
 use super::{Checked, Checker, shown_topic};
 use crate::open;
+use crate::writer::Writer;
 
 /// EventBridge takes 5.
 const MAXIMUM_TARGETS: usize = 32;
@@ -51,7 +52,7 @@ impl Checker<'_> {
         self.end(id.map(|id| RuleSpec { id, description, pattern, enabled, targets, extensions: Default::default() }))
     }
 
-    fn target(
+    pub(super) fn target(
         &mut self,
         field: &str,
         bus: &str,
@@ -102,7 +103,7 @@ impl Checker<'_> {
             extensions: Default::default(),
         };
         self.find_references(&at("parameters"), kind, bus, &mut spec)?;
-        let opened = open::target(self.buses, &self.view.catalog, &spec);
+        let opened = open::target(&Writer::new(self.buses, None, Default::default()), &self.view.catalog, &spec);
         self.add_below(&at("parameters"), opened.err().unwrap_or_default());
         Some(spec)
     }

@@ -28,19 +28,7 @@ impl Checker<'_> {
         let (name, bus) = (self.name("name", &request.name), self.existing_bus("bus", &request.bus));
         let description = self.description(&request.description);
         let before = name.as_ref().and_then(|name| self.view.catalog.sources.get(name)).map(|stored| &stored.spec);
-        let origin = match (&request.rocketmq, &request.kafka, &request.webhook, &request.schedule) {
-            (None, None, None, None) => Some(Origin::Application),
-            (Some(settings), None, None, None) => self.rocketmq(settings).map(Origin::Rocketmq),
-            (None, Some(settings), None, None) => self.kafka(settings).map(Origin::Kafka),
-            (None, None, Some(settings), None) => {
-                self.webhook(settings, before.map(|before| &before.origin)).map(Origin::Webhook)
-            }
-            (None, None, None, Some(settings)) => Some(Origin::Schedule(self.schedule(settings))),
-            _ => {
-                self.refuse("", "a source has at most one of rocketmq, kafka, webhook and schedule");
-                None
-            }
-        };
+        let origin = self.origin(request, before.map(|before| &before.origin));
         let annotation = before
             .filter(|before| Some(&before.origin) == origin.as_ref())
             .and_then(|before| before.annotation.clone());
@@ -52,6 +40,20 @@ impl Checker<'_> {
             annotation,
             extensions: Default::default(),
         }))
+    }
+
+    pub(super) fn origin(&mut self, request: &PutSource, before: Option<&Origin>) -> Option<Origin> {
+        match (&request.rocketmq, &request.kafka, &request.webhook, &request.schedule) {
+            (None, None, None, None) => Some(Origin::Application),
+            (Some(settings), None, None, None) => self.rocketmq(settings).map(Origin::Rocketmq),
+            (None, Some(settings), None, None) => self.kafka(settings).map(Origin::Kafka),
+            (None, None, Some(settings), None) => self.webhook(settings, before).map(Origin::Webhook),
+            (None, None, None, Some(settings)) => Some(Origin::Schedule(self.schedule(settings))),
+            _ => {
+                self.refuse("", "a source has at most one of rocketmq, kafka, webhook and schedule");
+                None
+            }
+        }
     }
 
     fn start(&mut self, field: &str, start: StartPosition) -> StartPosition {
@@ -155,8 +157,12 @@ impl Checker<'_> {
 #[must_use]
 pub fn shown_source(view: &State, source: &SourceSpec) -> PutSource {
     let (name, bus, description) = (source.name.to_string(), source.bus.to_string(), source.description.clone());
-    let mut shown = PutSource { name, bus, description, ..PutSource::default() };
-    match source.origin.clone() {
+    PutSource { name, bus, description, ..shown_origin(view, &source.origin) }
+}
+
+pub(super) fn shown_origin(view: &State, origin: &Origin) -> PutSource {
+    let mut shown = PutSource::default();
+    match origin.clone() {
         Origin::Application => {}
         Origin::Rocketmq(RocketmqSource { topic, tag, start, body_format }) => {
             let (instance, topic) = (topic.instance.to_string(), shown_topic(view, &topic));

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
-use causeway_core::bus::{BusSpec, Catalog, KafkaSource, Offsets, Position};
+use causeway_core::bus::{Catalog, KafkaSource, Offsets, Position};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::rules::BodyFormat;
@@ -19,11 +19,11 @@ use futures::stream::FuturesUnordered;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Attributes, store, write_bytes};
+use super::{Attributes, Outlet, write_bytes};
 use crate::Buses;
 use crate::cloud_event::{NewEvent, Stamp, quoted};
 use crate::open::{Revealed, first_fault};
-use crate::run::{Ended, Run, WHOLE, waits};
+use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
 
 const TYPE: &str = "alikafka:Topic:Message";
 /// Interval at which partitions are listed.
@@ -66,7 +66,7 @@ pub(super) async fn ends(buses: &Buses, origin: &KafkaSource) -> Result<Offsets,
 
 struct Source<'r> {
     run: &'r Run,
-    bus: &'r BusSpec,
+    outlet: Outlet<'r>,
     name: &'r Name,
     origin: &'r KafkaSource,
 }
@@ -88,14 +88,14 @@ impl From<RequestError> for Interrupted {
     }
 }
 
-pub(super) async fn run(run: &Run, bus: &BusSpec, name: &Name, origin: &KafkaSource) -> Result<(), Ended> {
-    let source = Source { run, bus, name, origin };
+pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &KafkaSource) -> Result<(), Ended> {
+    let source = Source { run, outlet, name, origin };
     let (mut readers, mut known, mut waits) = (FuturesUnordered::new(), BTreeSet::new(), waits());
     let mut pause = Duration::ZERO;
     loop {
         let list = async {
             tokio::time::sleep(pause).await;
-            request(connect(&run.buses, origin).await?.partitions(&origin.topic)).await
+            request(connect(outlet.buses(), origin).await?.partitions(&origin.topic)).await
         };
         let listed = tokio::select! {
             listed = run.unless_ended(list) => listed,
@@ -135,8 +135,8 @@ impl Source<'_> {
     }
 
     async fn read(&self, number: i32, lane: &str, waits: &mut Backoff) -> Result<(), Interrupted> {
-        let Self { run, origin, .. } = *self;
-        let client = run.unless_ended(connect(&run.buses, origin)).await??;
+        let Self { run, outlet, origin, .. } = *self;
+        let client = run.unless_ended(connect(outlet.buses(), origin)).await??;
         let partition = request(client.partition(&origin.topic, number)).await?;
         let mut next = match run.position(lane) {
             Some(position) => position.next,
@@ -150,16 +150,16 @@ impl Source<'_> {
                 Fetched::Records { records, end } => {
                     run.set_end(lane, Some(end));
                     next = records.last().map_or(next, |last| last.offset + 1);
-                    let stamp = run.buses.stamp(self.bus, None);
+                    let stamp = self.outlet.stamp();
                     let events =
                         records.iter().map(|record| (record.offset, self.event(number, record, &stamp))).collect();
-                    store(run, self.bus, lane, events, Position::at(next)).await?;
+                    self.outlet.take(run, lane, events, Position::at(next)).await?;
                 }
                 Fetched::NoRecord => next += 1,
                 Fetched::OutOfRange => {
                     let first = request(partition.offset(Start::Earliest)).await?;
                     if next < first {
-                        run.note_missing(lane, &(next..first));
+                        outlet.miss(run, lane, next..first).await?;
                     } else {
                         run.forget_skips(lane);
                         tracing::warn!(reader = %run.id, partition = number, "the partition is shorter now: reads it again");
@@ -192,9 +192,14 @@ impl Source<'_> {
         // The time tells records apart after a topic was created again.
         let (id, subject) =
             (format!("{topic}-{partition}-{offset}-{timestamp}"), format!("acs:alikafka:{connection}:topic:{topic}"));
-        let mut members =
-            Attributes { id: &id, source: self.name.as_str(), kind: TYPE, subject: &subject, time: *timestamp }
-                .with_data(data);
+        let mut members = Attributes {
+            id: &id,
+            source: self.outlet.source(self.name, "acs:alikafka"),
+            kind: TYPE,
+            subject: &subject,
+            time: *timestamp,
+        }
+        .with_data(data);
         members.push((PARTITION_KEY.into(), format!("\"{topic}/{partition}\"").into()));
         NewEvent::write(&members, stamp)
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use causeway_core::bus::{BusSpec, Position, ScheduleSource};
+use causeway_core::bus::{Position, ScheduleSource};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_replication::clock;
@@ -11,10 +11,10 @@ use chrono::{DateTime, FixedOffset};
 use croner::Cron;
 use croner::parser::{CronParser, Seconds, Year};
 
-use super::{Attributes, store};
+use super::{Attributes, Outlet};
 use crate::Account;
 use crate::cloud_event::{NewEvent, quoted};
-use crate::run::{Ended, Run, WHOLE};
+use causeway_runtime::readers::run::{Ended, Run, WHOLE};
 
 const TYPE: &str = "eventbridge:Events:ScheduledEvent";
 const LANE: &str = "schedule";
@@ -65,8 +65,11 @@ impl Schedule {
     }
 }
 
-pub(super) async fn run(run: &Run, bus: &BusSpec, name: &Name, origin: &ScheduleSource) -> Result<(), Ended> {
-    let subject = Account::of_bus(&run.buses.view(), &bus.name).source_arn(&bus.name, name);
+pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &ScheduleSource) -> Result<(), Ended> {
+    let subject = match outlet {
+        Outlet::Bus(_, bus) => Account::of_bus(&outlet.buses().view(), &bus.name).source_arn(&bus.name, name),
+        Outlet::Target(_) => name.to_string(),
+    };
     let data = format!(
         "{{\"TimeZone\":{},\"Schedule\":{},\"UserData\":{}}}",
         quoted(&origin.time_zone),
@@ -97,9 +100,9 @@ pub(super) async fn run(run: &Run, bus: &BusSpec, name: &Name, origin: &Schedule
                 subject: &subject,
                 time,
             };
-            let event = NewEvent::write(&attributes.with_data(data.clone()), &run.buses.stamp(bus, None));
+            let event = NewEvent::write(&attributes.with_data(data.clone()), &outlet.stamp());
             let events = if run.skipped_until(LANE, time).is_some() { Vec::new() } else { vec![(time, event)] };
-            store(run, bus, LANE, events, Position::at(from)).await?;
+            outlet.take(run, LANE, events, Position::at(from)).await?;
         }
     }
     run.set_problem(WHOLE, ErrorCode::InvalidRequest, "the schedule has no further time");

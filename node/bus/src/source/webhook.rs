@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use causeway_core::bus::{Catalog, Origin, Setting, SourceSpec, WebhookSource};
+use causeway_core::bus::{BusSpec, Catalog, EventSource, Object, Origin, Setting, WebhookSource};
 use causeway_core::instance::SecretReference;
+use causeway_core::name::Name;
 use causeway_replication::clock;
 use causeway_targets::parameters::Url;
 use ipnet::IpNet;
@@ -79,7 +80,7 @@ impl Request<'_> {
     }
 
     #[must_use]
-    pub fn event(&self, id: &str, source: &SourceSpec, account: &Account, stamp: &Stamp) -> NewEvent {
+    pub fn event(&self, id: &str, source: &Hook<'_>, account: &Account, stamp: &Stamp) -> NewEvent {
         let mut headers: BTreeMap<&str, String> = BTreeMap::new();
         for (name, value) in self.headers.iter().filter(|(name, _)| !PRIVATE_HEADERS.contains(name)) {
             headers.entry(name).and_modify(|all| all.extend([", ", value])).or_insert_with(|| (*value).to_owned());
@@ -92,28 +93,62 @@ impl Request<'_> {
         data.push(',');
         write_bytes(&mut data, "body", self.body, None);
         data.push('}');
-        let subject = account.source_arn(&source.bus, &source.name);
+        let subject = account.source_arn(&source.bus.name, source.name);
         let attributes =
             Attributes { id, source: source.name.as_str(), kind: TYPE, subject: &subject, time: clock::now().0 };
         NewEvent::write(&attributes.with_data(data), stamp)
     }
 }
 
-/// The source with this token. Only hashes are compared, so the time of the search tells nothing about a token.
+/// The webhook of a source or an event stream.
+pub struct Hook<'c> {
+    pub name: &'c Name,
+    pub settings: &'c WebhookSource,
+    pub bus: Arc<BusSpec>,
+}
+
+/// The webhook with this token. Only hashes are compared, so the time of the search tells nothing about a token.
 #[must_use]
-pub fn find<'c>(catalog: &'c Catalog, token: &str) -> Option<(&'c Arc<SourceSpec>, &'c WebhookSource)> {
+pub fn find<'c>(catalog: &'c Catalog, token: &str) -> Option<Hook<'c>> {
     let hash = token_hash(token);
-    catalog.sources.values().find_map(|source| match &source.spec.origin {
-        Origin::Webhook(webhook) if webhook.token_hash == hash => Some((&source.spec, webhook)),
+    let of_source = catalog.sources.iter().find_map(|(name, source)| match &source.spec.origin {
+        Origin::Webhook(settings) if settings.token_hash == hash => {
+            Some(Hook { name, settings, bus: Arc::clone(&catalog.buses.get(&source.spec.bus)?.spec) })
+        }
         _ => None,
+    });
+    of_source.or_else(|| {
+        catalog.streams.iter().find_map(|(name, stream)| match &stream.spec.source {
+            EventSource::Webhook { webhook: settings, .. } if settings.token_hash == hash => {
+                Some(Hook { name, settings, bus: stream.spec.own_bus()? })
+            }
+            _ => None,
+        })
     })
 }
 
 impl Buses {
     /// Path and query of a webhook source. Whoever knows them can put events.
     #[must_use]
-    pub fn webhook_path(&self, source: &SourceSpec) -> Option<String> {
-        let Origin::Webhook(WebhookSource { token: Setting::Sealed(sealed), .. }) = &source.origin else { return None };
+    pub fn webhook_path(&self, object: &Object) -> Option<String> {
+        let webhook = match object {
+            Object::Source(source) => {
+                if let Origin::Webhook(webhook) = &source.origin {
+                    Some(webhook)
+                } else {
+                    None
+                }
+            }
+            Object::Stream(stream) => {
+                if let EventSource::Webhook { webhook, .. } = &stream.source {
+                    Some(webhook)
+                } else {
+                    None
+                }
+            }
+            _ => None,
+        };
+        let Setting::Sealed(sealed) = &webhook?.token else { return None };
         let token = self.secrets.reveal(&SecretReference::Sealed(sealed.clone())).ok()?;
         Some(format!("{PATH}?token={}", token.as_str()))
     }

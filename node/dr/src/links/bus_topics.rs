@@ -1,6 +1,6 @@
-//! Keeps the topics of event buses open: those of events, traces and dead letters.
+//! Keeps the topics of event buses open that do not follow their link: those of events, traces and dead letters.
 //!
-//! A bus does not follow a link, and writes at its own instance whichever is the primary. A link copies these topics
+//! Such a bus writes at its own instance whichever is the primary. A link copies these topics
 //! like any other, but never closes them there. One that is closed all the same is opened again: it was a standby's
 //! copy before the bus was created, or a switchover of an earlier release closed it.
 //!
@@ -18,12 +18,13 @@ use causeway_replication::lease::Lease;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::Error;
 use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::readers::moving::wait_for_copies;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-pub use causeway_runtime::bus_topics::{at, needed};
+pub use causeway_runtime::bus_topics::{at, written_at};
 
 /// Pause between two checks. Each reads one route for each topic that a link may have closed.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -78,6 +79,20 @@ pub async fn open(instances: &Arc<ClientPool>, view: &State, goes_on: &(dyn Fn()
     join_all(checks).await;
 }
 
+/// Waits for a while until the last events that buses wrote at the old primary are copied.
+pub(super) async fn wait_for_last_events(instances: &Arc<ClientPool>, view: watch::Receiver<Arc<State>>, link: &Link) {
+    let state = Arc::clone(&view.borrow());
+    let moved =
+        state.catalog.all_buses().filter_map(|bus| Some((state.counterpart(link, &bus.topic)?, bus.topic.clone())));
+    join_all(moved.map(async |(one, other)| {
+        let (from, to) = if one.instance == link.primary { (other, one) } else { (one, other) };
+        // Nothing copies back after a first switchover that was aborted.
+        state.link_stream(link, &from)?;
+        wait_for_copies(instances, view.clone(), &from, &to).await
+    }))
+    .await;
+}
+
 /// Returns an error if the route is unknown.
 async fn open_one(
     instances: &Arc<ClientPool>,
@@ -105,12 +120,17 @@ async fn open_one(
 mod tests {
     use causeway_core::ids::Timestamp;
     use causeway_rocketmq::stub::{Stub, StubOptions};
-    use causeway_test_support::two_streams::{name, with_a_bus};
+    use causeway_test_support::two_streams::name;
 
     use super::*;
     use crate::links::scope::topics_at;
     use causeway_runtime::connections::settings::ConnectionSettings;
     use causeway_runtime::secrets::SecretStore;
+
+    /// In a cluster whose upgrade is not finished.
+    fn staying(instance: &str) -> State {
+        State { cluster_version: 6, ..causeway_test_support::two_streams::with_a_bus(instance) }
+    }
 
     const OF_BUS: [&str; 3] = ["events", "events_TRACE", "failed"];
 
@@ -118,7 +138,7 @@ mod tests {
     fn a_link_closes_the_topics_of_a_bus_only_at_the_other_instance() {
         let all = ["events", "events_TRACE", "failed", "paid", "refunds"];
         for (home, other) in [("qingdao", "hohhot"), ("hohhot", "qingdao")] {
-            let view = with_a_bus(home);
+            let view = staying(home);
             let closed = |instance| Vec::from_iter(topics_at(&view, &view.links[&name("dr")], &name(instance)));
             assert_eq!(closed(home), ["paid", "refunds"]);
             assert_eq!(closed(other), all);
@@ -128,8 +148,8 @@ mod tests {
     #[test]
     fn only_topics_that_a_link_may_have_closed_are_opened() {
         let found = |view: &State| ["qingdao", "hohhot"].map(|instance| endangered(view, &name(instance)).len());
-        assert_eq!(found(&with_a_bus("hohhot")), [0, 3]);
-        let mut view = with_a_bus("qingdao");
+        assert_eq!(found(&staying("hohhot")), [0, 3]);
+        let mut view = staying("qingdao");
         assert_eq!(found(&view), [0, 0], "an administrator has closed them, if anybody");
         let link = view.links.get_mut(&name("dr")).unwrap();
         link.both_ways_since = Some(Timestamp(1));
@@ -140,7 +160,7 @@ mod tests {
     #[tokio::test]
     async fn topics_of_a_bus_that_a_switchover_has_closed_are_opened_and_no_others() {
         let stub = Stub::start(StubOptions::default()).await.unwrap();
-        let mut view = with_a_bus("qingdao");
+        let mut view = staying("qingdao");
         view.instances.get_mut(&name("qingdao")).unwrap().spec.name_servers = vec![stub.address()];
         let link = view.links.get_mut(&name("dr")).unwrap();
         (link.primary, link.both_ways_since) = (name("hohhot"), Some(Timestamp(1)));

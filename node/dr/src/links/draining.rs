@@ -79,7 +79,7 @@ pub(super) async fn drain(
     // Ordered, so that the error is the same at each attempt.
     let mut ends = ends.buffered(ENDS_CONCURRENCY).try_collect().await?;
     let known = arrivals.as_ref().filter(|arrivals| arrivals.step == operation.since);
-    keep_first_ends(&mut ends, known, &parts, &bus_topics::at(view, from));
+    keep_first_ends(&mut ends, known, &parts, &bus_topics::written_at(view, from));
     if let Some(known) =
         arrivals.as_mut().filter(|known| known.step == operation.since && known.is_listening(operation))
     {

@@ -146,7 +146,15 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     let (opened, closed) = tokio::join!(opened, self.close(view, link, from));
                     opened.and(closed)
                 }
-                OperationStep::Opening => self.open(view, link, operation, &mut memory.opened).await,
+                OperationStep::Opening => {
+                    self.open(view, link, operation, &mut memory.opened).await?;
+                    if operation.kind == OperationKind::Switchover {
+                        let copied =
+                            super::bus_topics::wait_for_last_events(&self.instances, self.proposer.watch(), link);
+                        within_step(self.proposer.watch(), link, copied).await?;
+                    }
+                    Ok(())
+                }
                 OperationStep::Fencing => {
                     self.close(view, link, from).await?;
                     self.set_fence(view, link, from, true).await

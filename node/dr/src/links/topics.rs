@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use causeway_core::bus::{BusSpec, Object};
 use causeway_core::delayed::{is_delay_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
@@ -96,7 +97,18 @@ fn of_others(view: &State, link: &LinkSpec, target: &Name) -> BTreeSet<String> {
     // The source topic of another link moves with that one.
     let ends = others.flat_map(|stream| [Some(&stream.spec.target), stream.link.as_ref().map(|_| &stream.spec.source)]);
     let here = ends.flatten().filter(|end| instances.contains(&end.instance));
-    here.map(|end| end.topic.clone()).chain(bus_topics::at(view, target)).collect()
+    // A bus that was created there after the move belongs to the link, like any new topic.
+    let moved_at =
+        view.links.get(&link.name).and_then(|link| link.both_ways_since).filter(|_| view.buses_follow_links());
+    let is_new = |object: &Object| moved_at.is_some() && view.catalog.created_at(&object.id()) > moved_at;
+    let mut of_buses = bus_topics::at(view, target);
+    for object in view.catalog.objects().filter(is_new) {
+        for Endpoint { topic, .. } in object.topics() {
+            of_buses.remove(topic);
+            of_buses.remove(&format!("{topic}{}", BusSpec::TRACE_SUFFIX));
+        }
+    }
+    here.map(|end| end.topic.clone()).chain(of_buses).collect()
 }
 
 /// Name at the link's source of a topic at its target; none if the link would give no topic that name.

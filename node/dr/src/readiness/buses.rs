@@ -1,91 +1,108 @@
-//! Warnings about event buses at the instances of a link. Buses, their sources and their targets do not follow it.
+//! Says what becomes of the buses, event streams and plain streams at the instances of a link when it moves.
 
 use std::collections::BTreeSet;
 
 use causeway_api::readiness::{Check, Verdict};
-use causeway_core::bus::Origin;
-use causeway_core::link::Link;
-use causeway_core::name::Name;
+use causeway_core::link::{Direction, Link};
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_runtime::connections::known_brokers::aliases;
 
-use crate::links::bus_topics;
 use crate::text::named;
 
-/// Objects that stay at one instance of a link.
-struct Staying<'a> {
-    /// Buses with a topic there, whether the link copies it or not.
-    buses: BTreeSet<&'a Name>,
-    /// Sources that read a topic of the link.
-    sources: Vec<&'a Name>,
-    /// Targets that write to a topic of the link.
-    targets: Vec<String>,
-    /// True if any of them uses a topic of the link.
-    uses_link: bool,
+/// Buses, sources, rules and event streams with a topic at an instance of a link.
+#[derive(Default)]
+struct Users {
+    follow: BTreeSet<String>,
+    /// Those with a topic at the primary or in the link that follows no link.
+    stay: BTreeSet<String>,
+    /// True if one of those topics is in the link.
+    stay_in_link: bool,
 }
 
-impl<'a> Staying<'a> {
-    fn at(view: &'a State, link: &Link, instance: &Name) -> Self {
+/// Tells whether a link copies a topic, under any name of its instance.
+fn membership<'a>(view: &'a State, link: &'a Link) -> impl Fn(&Endpoint) -> bool {
+    let ends = std::cell::LazyCell::new(|| {
         let streams = view.streams_of_link(&link.spec.name).filter(|stream| link.spec.selects_stream(stream));
-        let ends = streams.flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
-        let topics: BTreeSet<&String> = ends.filter(|end| end.instance == *instance).map(|end| &end.topic).collect();
-        let instances = aliases(view, instance);
-        let is_linked = |end: &Endpoint| instances.contains(&end.instance) && topics.contains(&end.topic);
-        let sources = view.catalog.sources.iter();
-        let sources = sources
-            .filter(|(_, source)| matches!(&source.spec.origin, Origin::Rocketmq(origin) if is_linked(&origin.topic)));
-        let sources: Vec<&Name> = sources.map(|(name, _)| name).collect();
-        let mut targets = Vec::new();
-        for (id, rule) in &view.catalog.rules {
-            let linked = rule.spec.targets.iter().filter(|target| target.topic.as_ref().is_some_and(is_linked));
-            targets.extend(linked.map(|target| format!("{id}/{}", target.id)));
+        streams
+            .flat_map(|stream| [&stream.spec.source, &stream.spec.target])
+            .map(|end| (&end.instance, &end.topic))
+            .collect::<BTreeSet<_>>()
+    });
+    move |end| aliases(view, &end.instance).into_iter().any(|instance| ends.contains(&(instance, &end.topic)))
+}
+
+impl Users {
+    fn of(view: &State, link: &Link) -> Self {
+        let (mut users, is_linked, primary) = (Self::default(), membership(view, link), aliases(view, &link.primary));
+        for object in view.catalog.objects() {
+            for topic in object.topics() {
+                if view.counterpart(link, topic).is_some() {
+                    users.follow.insert(object.id().to_string());
+                } else if view.link_of(topic).is_none() && (is_linked(topic) || primary.contains(&topic.instance)) {
+                    users.stay.insert(object.id().to_string());
+                    users.stay_in_link |= is_linked(topic);
+                }
+            }
         }
-        let needed = bus_topics::needed(view, instance);
-        let uses_link =
-            !sources.is_empty() || !targets.is_empty() || needed.iter().any(|(_, topic)| topics.contains(topic));
-        Self { buses: needed.into_iter().map(|(bus, _)| bus).collect(), sources, targets, uses_link }
+        users.follow.retain(|name| !users.stay.contains(name));
+        users
     }
 }
 
-/// One sentence for each kind of object that stays at an instance of the link. A user who may not see buses learns only
-/// that some use topics of the link.
-pub fn warnings(view: &State, link: &Link, sees_buses: bool) -> Vec<String> {
-    let staying = [&link.primary, link.standby()].map(|instance| (instance, Staying::at(view, link, instance)));
-    if !sees_buses {
-        let unnamed = || format!("event buses use topics of link {}, and are not protected", link.spec.name);
-        return Vec::from_iter(staying.iter().any(|(_, staying)| staying.uses_link).then(unnamed));
-    }
-    let mut warnings = Vec::new();
-    for (instance, Staying { buses, sources, targets, .. }) in staying {
-        if !buses.is_empty() {
-            warnings.push(format!(
-                "event buses are not protected, and keep their topics open at {instance}: {}",
-                named(buses)
-            ));
-        }
-        if !sources.is_empty() {
-            warnings.push(format!("sources stay behind at {instance}, and stop if it is lost: {}", named(sources)));
-        }
-        if !targets.is_empty() {
-            warnings.push(format!(
-                "targets stay behind at {instance}, and wait while it is closed or lost: {}",
-                named(targets)
-            ));
-        }
-    }
-    warnings
-}
-
-/// Readiness check; `None` if there is nothing to warn of.
-pub fn check(view: &State, link: &Link, sees_buses: bool) -> Option<Check> {
-    let warnings = warnings(view, link, sees_buses);
-    (!warnings.is_empty()).then(|| Check {
+/// A user who may not see buses learns only that some use topics of the link.
+fn of_buses(view: &State, link: &Link, sees_buses: bool) -> Option<Check> {
+    let Users { follow, stay, stay_in_link } = Users::of(view, link);
+    let check = |verdict, message, advice: Option<&str>| Check {
         subject: "buses".to_owned(),
+        verdict,
+        message,
+        advice: advice.map(str::to_owned),
+    };
+    let message = match (sees_buses, stay.is_empty()) {
+        (true, false) => format!("these are not protected, and stop if their instance is lost: {}", named(stay)),
+        (false, _) if stay_in_link => {
+            format!("event buses use topics of link {}, and are not protected", link.spec.name)
+        }
+        (true, true) if !follow.is_empty() => {
+            return Some(check(Verdict::Ready, format!("these go on at the new primary: {}", named(follow)), None));
+        }
+        _ => return None,
+    };
+    let advice = if view.buses_follow_links() {
+        "name their topics at the source of a one-way link that copies them without a filter or transform"
+    } else {
+        "they follow links once the upgrade is finished: causeway cluster finish-upgrade"
+    };
+    Some(check(Verdict::AtRisk, message, Some(advice)))
+}
+
+/// A stream's checkpoints and its recovery are bound to its two instances.
+fn of_streams(view: &State, link: &Link) -> Option<Check> {
+    let is_linked = membership(view, link);
+    let plain = view.streams.values().filter(|stream| stream.link.is_none()).map(|stream| &stream.spec);
+    let staying = plain
+        .filter(|spec| [&spec.source, &spec.target].into_iter().chain(&spec.delivery.dead_letters).any(&is_linked));
+    let staying: Vec<_> = staying.map(|spec| &spec.name).collect();
+    (!staying.is_empty() && link.spec.direction == Direction::OneWay).then(|| Check {
+        subject: "other streams".to_owned(),
         verdict: Verdict::AtRisk,
-        message: warnings.join("; "),
-        advice: Some("buses do not follow links: see the guide \"Switchover and failover\"".to_owned()),
+        message: format!(
+            "these streams do not follow the link, and wait while their instance is lost or their target is closed: {}",
+            named(staying)
+        ),
+        advice: Some("an event stream follows it: see the guide \"Switchover and failover\"".to_owned()),
     })
+}
+
+/// Readiness checks, as far as there is anything to say.
+pub fn check(view: &State, link: &Link, sees_buses: bool) -> impl Iterator<Item = Check> + use<> {
+    of_buses(view, link, sees_buses).into_iter().chain(of_streams(view, link))
+}
+
+/// The same as effects of a plan.
+pub fn warnings(view: &State, link: &Link, sees_buses: bool) -> Vec<String> {
+    check(view, link, sees_buses).map(|check| check.message).collect()
 }
 
 #[cfg(test)]
@@ -94,30 +111,38 @@ mod tests {
 
     use super::*;
 
+    const ALL: &str = ": bus shop, rule shop/all, source reader";
+
     fn checked(view: &State, sees_buses: bool) -> Option<(Verdict, String)> {
-        check(view, &view.links[&name("dr")], sees_buses).map(|check| (check.verdict, check.message))
+        check(view, &view.links[&name("dr")], sees_buses).next().map(|check| (check.verdict, check.message))
     }
 
     #[test]
-    fn buses_and_the_sources_and_targets_that_stay_behind_are_named_in_a_warning() {
+    fn what_follows_and_what_stays_is_named() {
         assert_eq!(checked(&with_a_link(), true), None);
-        for at in ["qingdao", "hohhot"] {
-            let expected = format!(
-                "event buses are not protected, and keep their topics open at {at}: shop; sources stay behind at \
-                 {at}, and stop if it is lost: reader; targets stay behind at {at}, and wait while it is closed or \
-                 lost: shop/all/writer"
-            );
-            assert_eq!(checked(&with_a_bus(at), true), Some((Verdict::AtRisk, expected)));
+        for (at, cluster_version, verdict) in
+            [("qingdao", 7, Verdict::Ready), ("qingdao", 6, Verdict::AtRisk), ("hohhot", 7, Verdict::AtRisk)]
+        {
+            let found = checked(&State { cluster_version, ..with_a_bus(at) }, true).unwrap();
+            assert!(found.0 == verdict && found.1.ends_with(ALL), "{at}, {cluster_version}: {found:?}");
         }
     }
 
     #[test]
     fn a_limited_user_learns_no_names_and_nothing_of_buses_outside_the_link() {
-        let mut view = with_a_bus("qingdao");
         let unnamed = "event buses use topics of link dr, and are not protected".to_owned();
-        assert_eq!(checked(&view, false), Some((Verdict::AtRisk, unnamed)));
+        assert_eq!(checked(&with_a_bus("hohhot"), false), Some((Verdict::AtRisk, unnamed)));
+        let mut view = with_a_bus("qingdao");
         view.links.get_mut(&name("dr")).unwrap().spec.topics.include.clear();
         assert_eq!(checked(&view, false), None);
-        assert!(checked(&view, true).unwrap().1.ends_with("at qingdao: shop"), "no link protects it either");
+        assert_eq!(checked(&view, true).unwrap().0, Verdict::AtRisk, "no link protects it");
+    }
+
+    #[test]
+    fn a_plain_stream_on_a_topic_of_the_link_is_named() {
+        let mut view = with_a_link();
+        view.streams.get_mut(&name("orders")).unwrap().spec.source.topic = "refunds".to_owned();
+        let (verdict, message) = checked(&view, false).unwrap();
+        assert!(verdict == Verdict::AtRisk && message.ends_with(": orders"), "{message}");
     }
 }

@@ -20,6 +20,7 @@ use crate::read::source::Reader;
 use crate::read::start::first_place;
 use crate::recover::tail::CopyFinder;
 use crate::request_error::RequestError;
+use crate::transform::passed::LoopTarget;
 use crate::transform::property_writer::PropertyWriter;
 use crate::transform::rulebook::{LARGEST_MESSAGE_BYTES, RuleContext, Rulebook, USUAL_MESSAGE_BYTES};
 use crate::write::batching::{Batcher, Limits};
@@ -81,7 +82,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         };
         let context = RuleContext {
             source: source_names,
-            target: job.target_identity,
+            target: LoopTarget::new(job.target_identity, &job.spec.target.topic),
             message_bytes,
             already_delivered: Some(&job.already_delivered),
         };

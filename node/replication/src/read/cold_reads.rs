@@ -20,7 +20,7 @@ use causeway_core::name::Name;
 use tokio::time::Instant;
 
 pub use crate::read::cold_reads::quota::ColdReadQuota;
-pub(crate) use crate::read::cold_reads::throttled_source::ThrottledSource;
+pub use crate::read::cold_reads::throttled_source::ThrottledSource;
 
 use crate::clock;
 

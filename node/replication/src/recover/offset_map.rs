@@ -222,6 +222,26 @@ impl OffsetMap {
         Ok(found)
     }
 
+    /// Like [`Self::passed`], and also past the messages before the next copy, which were left out.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the target does not answer.
+    pub async fn first_unconsumed<Q: Queue>(
+        &mut self,
+        queue: &Q,
+        checkpoint: &Checkpoint,
+        consumed: i64,
+    ) -> Result<i64, RequestError> {
+        let passed = self.passed(queue, checkpoint, consumed).await?;
+        // Only the result of a search is cached.
+        let Some(last) = checkpoint.last_copy.filter(|_| self.passed.contains_key(&consumed)) else {
+            return Ok(passed);
+        };
+        let mut search = Search { queue, own: &self.own, offset: 0, last, reads: 0 };
+        let copies = search.copies(consumed, last.target_offset.saturating_add(1), 1).await?;
+        Ok(copies.first().map_or(passed, |copy| copy.place.source_offset))
+    }
+
     /// Determines how far a group can be advanced that has consumed some partitions up to these source offsets.
     /// Advances only over copies that it has consumed.
     ///

@@ -6,7 +6,6 @@
 //! preserved.
 
 use causeway_core::delayed::is_delay_topic;
-use causeway_core::ids::InstanceIdentity;
 use causeway_core::provenance::{HOP_LIMIT, PROPERTY, Provenance, StreamKey};
 use causeway_rocketmq::wire::properties::Mark;
 use causeway_rocketmq::wire::record::Record;
@@ -16,6 +15,7 @@ use crate::topic_name::RETRY_PREFIX;
 use crate::traces::Outcome;
 use crate::transform::given::GivenTo;
 use crate::transform::lane_filter::Share;
+use crate::transform::passed::LoopTarget;
 
 const TAGS: &str = "TAGS";
 
@@ -60,7 +60,7 @@ impl Verdict<'_> {
 #[derive(Debug)]
 pub struct Filter {
     tags: TagExpression,
-    target: InstanceIdentity,
+    target: LoopTarget,
     provenance: Mark,
     lane_filter: Option<Share>,
     already_delivered: Option<GivenTo>,
@@ -70,7 +70,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    pub fn new(tags: TagExpression, target: InstanceIdentity) -> Self {
+    pub fn new(tags: TagExpression, target: LoopTarget) -> Self {
         Self { tags, target, provenance: Mark::new(PROPERTY), lane_filter: None, already_delivered: None, own: None }
     }
 
@@ -101,15 +101,15 @@ impl Filter {
         }
         match self.past(record) {
             Past::Copied(past) if past.chain.len() >= HOP_LIMIT => Verdict::Looped,
-            Past::Copied(past) if self.has_passed(&past) && !is_sent_back(record) => Verdict::Looped,
+            Past::Copied(past) if self.has_passed(record, &past) && !is_sent_back(record) => Verdict::Looped,
             past => Verdict::Keep(past),
         }
     }
 
-    fn has_passed(&self, past: &Provenance<'_>) -> bool {
+    fn has_passed(&self, record: &Record, past: &Provenance<'_>) -> bool {
         let made = past.stream;
         let is_own = self.own.is_some_and(|own| (own.cluster, own.stream) == (made.cluster, made.stream));
-        is_own || past.chain.contains(&self.target)
+        is_own || self.target.is_passed(record, past)
     }
 
     /// History of a message before it reached the source.
@@ -134,7 +134,7 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, StreamId};
+    use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, InstanceIdentity, StreamId};
     use causeway_core::provenance::ProvenanceWriter;
 
     use super::*;
@@ -160,7 +160,7 @@ mod tests {
     }
 
     fn judge(expression: &str, record: &Record) -> &'static str {
-        match Filter::new(expression.parse().unwrap(), TARGET).judge(record) {
+        match Filter::new(expression.parse().unwrap(), TARGET.into()).judge(record) {
             Verdict::Keep(Past::Unmarked | Past::Produced) => "produced",
             Verdict::Keep(Past::Copied(_)) => "copied",
             Verdict::Keep(Past::Illegible(_)) => "illegible",
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_stream_leaves_out_its_own_copies_whatever_its_ends_are_called() {
-        let mut filter = Filter::new("*".parse().unwrap(), TARGET);
+        let mut filter = Filter::new("*".parse().unwrap(), TARGET.into());
         for (stream, is_looped) in [(2, false), (1, true)] {
             filter.of(StreamKey { cluster: ClusterId(1), stream: StreamId(stream), generation: Generation(4) });
             assert_eq!(matches!(filter.judge(&copied(&[1])), Verdict::Looped), is_looped, "made by stream 1");
@@ -215,7 +215,7 @@ mod tests {
     fn what_a_failover_gave_to_the_target_is_left_out() {
         let mut delivered = Given::default();
         delivered.add("AB01 orders 3 5 orders-eu");
-        let filter = Filter::new("*".parse().unwrap(), TARGET)
+        let filter = Filter::new("*".parse().unwrap(), TARGET.into())
             .without(Some(GivenTo { all: Arc::new(delivered), topic: "orders-eu".into() }));
         let judge = |properties: &[u8]| matches!(filter.judge(&record(properties)), Verdict::Looped);
         let record = |key: &str, queue: u32, level: u32| {
@@ -233,5 +233,22 @@ mod tests {
     fn a_property_that_somebody_else_wrote_stops_nothing() {
         assert_eq!(judge("*", &record(b"CAUSEWAY\x01hello\x02")), "illegible");
         assert_eq!(judge("*", &record(b"k\x01CAUSEWAY\x02")), "produced");
+    }
+
+    #[test]
+    fn a_chain_inside_one_instance_is_copied_until_it_returns_to_a_topic() {
+        let hop = |before: &Record, from: &str, to: &str| {
+            let filter = Filter::new("*".parse().unwrap(), LoopTarget::new(TARGET, to));
+            let Verdict::Keep(past) = filter.judge(before) else { return None };
+            let key = StreamKey { cluster: ClusterId(1), stream: StreamId(1), generation: Generation(0) };
+            let stamp = |topic: &str| ProvenanceWriter::new(key, Epoch(1), TARGET, "b", topic, 0, Incarnation(0));
+            Some(record(
+                &crate::transform::property_writer::PropertyWriter::new(from, stamp).checked(before, &past).unwrap(),
+            ))
+        };
+        let steps = [("t1", "t2"), ("t2", "t3"), ("t3", "t4")];
+        let last = steps.iter().fold(record(b""), |before, (from, to)| hop(&before, from, to).unwrap());
+        assert_eq!(["t1", "t2", "t3", "t5"].map(|to| hop(&last, "t4", to).is_some()), [false, false, false, true]);
+        assert!(hop(&copied(&[TARGET.0, 1]), "t4", "t5").is_none(), "an earlier release has not recorded the topic");
     }
 }

@@ -11,7 +11,9 @@
 use bytes::BytesMut;
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::ids::InstanceIdentity;
-use causeway_core::provenance::{HOP_PROPERTIES, ORIGINAL_PROPERTY, PROPERTY, ProvenanceWriter, SOURCE_BODY_PROPERTY};
+use causeway_core::provenance::{
+    HOP_PROPERTIES, ORIGINAL_PROPERTY, PROPERTY, ProvenanceWriter, SOURCE_BODY_PROPERTY, TOPICS_PROPERTY,
+};
 use causeway_otlp::SpanContext;
 use causeway_rocketmq::wire::properties::{self, Mark, Remembered};
 use causeway_rocketmq::wire::record::Record;
@@ -197,6 +199,9 @@ impl PropertyWriter {
         stamp.write(&mut self.provenance, passed, accounts_from..=offset, born);
         // The writer of the provenance escapes all text.
         properties::append_valid(PROPERTY, &self.provenance, out);
+        if let Past::Copied(before) = past {
+            add(TOPICS_PROPERTY, super::passed::topics(record, before).as_bytes(), out);
+        }
         if let Some(body) = &self.source_body {
             add(SOURCE_BODY_PROPERTY, body.as_bytes(), out);
         }

@@ -5,7 +5,6 @@
 
 use bytes::BytesMut;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::InstanceIdentity;
 use causeway_core::provenance::{HOP_PROPERTIES, StreamKey};
 use causeway_core::rules::{Rules, RulesUntil};
 use causeway_rocketmq::wire::properties::{self, Remembered};
@@ -18,6 +17,7 @@ use crate::request_error::RequestError;
 use crate::transform::filter::{Filter, Past, Verdict};
 use crate::transform::given::GivenTo;
 use crate::transform::lane_filter::Share;
+use crate::transform::passed::LoopTarget;
 use crate::transform::property_writer::PROPERTIES_LIMIT;
 use crate::transform::record_message::RecordMessage;
 use crate::transform::rewrite::rewrite;
@@ -34,7 +34,7 @@ pub struct RuleContext<'a> {
     /// Names of the source.
     pub source: Names<'a>,
     /// Used to detect loops.
-    pub target: InstanceIdentity,
+    pub target: LoopTarget,
     /// Maximum body size at the target.
     pub message_bytes: usize,
     /// Messages that failovers delivered to the target.
@@ -135,8 +135,12 @@ impl Rulebook {
     #[cfg(test)]
     pub(crate) fn of_tags(expression: &str) -> Self {
         let source = Names { region: "qingdao", account: "", instance: "qingdao", topic: "orders" };
-        let context =
-            RuleContext { source, target: InstanceIdentity(0xb), message_bytes: 1024, already_delivered: None };
+        let context = RuleContext {
+            source,
+            target: causeway_core::ids::InstanceIdentity(0xb).into(),
+            message_bytes: 1024,
+            already_delivered: None,
+        };
         Self::new(&Rules::of_tags(expression), &[], context).unwrap()
     }
 

@@ -16,8 +16,12 @@ use crate::verify::compare::*;
 
 pub(crate) fn rulebook(rules: &Rules, earlier: &[causeway_core::rules::RulesUntil]) -> Rulebook {
     let source = Names { region: "qingdao", account: "", instance: "qingdao", topic: "orders" };
-    let context =
-        RuleContext { source, target: InstanceIdentity(0xb), message_bytes: 1024 * 1024, already_delivered: None };
+    let context = RuleContext {
+        source,
+        target: InstanceIdentity(0xb).into(),
+        message_bytes: 1024 * 1024,
+        already_delivered: None,
+    };
     Rulebook::new(rules, earlier, context).unwrap()
 }
 

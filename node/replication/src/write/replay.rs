@@ -69,6 +69,7 @@ pub fn message_of(provenance: &Provenance<'_>, record: &Record) -> Record {
 /// History of a message before the hop that its copy records.
 pub fn past_of(mut before: Provenance<'_>) -> Past<'_> {
     before.chain.pop();
+    before.topic = "".into();
     if before.chain.is_empty() { Past::Produced } else { Past::Copied(before) }
 }
 

@@ -37,6 +37,16 @@ pub fn decompress(sys_flag: i32, body: &[u8], limit: usize) -> Result<Cow<'_, [u
     Ok(Cow::Owned(plain))
 }
 
+/// Compresses a body with zlib, which is what a message with the flag `COMPRESSED` alone has.
+///
+/// # Errors
+/// Those of the encoder.
+pub fn compress(body: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut compressed = Vec::new();
+    flate2::read::ZlibEncoder::new(body, flate2::Compression::default()).read_to_end(&mut compressed)?;
+    Ok(compressed)
+}
+
 fn read(decoder: impl Read, limit: usize) -> Result<Vec<u8>, Error> {
     let mut plain = Vec::new();
     let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);

@@ -146,7 +146,7 @@ async fn a_node_beside_the_source_relays_it_to_the_owner_beside_the_target() {
             topic: "orders".to_owned(),
             rules: Rules::default(),
             share: None,
-            target: InstanceIdentity(6),
+            target: InstanceIdentity(6).into(),
             pull_messages: 1024,
         };
         RelaySource::new(Direct::unreachable(), relayed)

@@ -5,6 +5,7 @@
 use causeway_core::rules::Rules;
 use causeway_replication::Share;
 use causeway_replication::transform::filter::{Filter, Verdict};
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_replication::transform::record_message::RecordMessage;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rules::event::Names;
@@ -25,9 +26,9 @@ impl Screen {
     ///
     /// # Errors
     /// The tag expression is not supported by this build.
-    pub(crate) fn new(follow: &Follow, share: Option<Share>) -> Result<Self, Refusal> {
+    pub(crate) fn new(follow: &Follow, topic: Option<u32>, share: Option<Share>) -> Result<Self, Refusal> {
         let tags = TagExpression::parse(&follow.tag_expression).map_err(|_| Refusal::NotUnderstood)?;
-        let mut filter = Filter::new(tags, follow.target);
+        let mut filter = Filter::new(tags, LoopTarget { instance: follow.target, topic });
         filter.set_lane_filter(share);
         Ok(Self { filter, rules: None })
     }

@@ -94,8 +94,9 @@ impl<O: Origins> Server<O> {
         if ask.leave_slave {
             source.leave_slave();
         }
+        let target_topic = if let Wanted::FollowTo { topic, .. } = ask.wanted { Some(topic) } else { None };
         let following = |follow: Follow, share, screened: Option<Screened>, sampling: Option<Sampling>| {
-            let mut screen = Screen::new(&follow, share)?;
+            let mut screen = Screen::new(&follow, target_topic, share)?;
             if let Some(Screened { region, topic, rules, revision }) = screened {
                 if revision != REVISION {
                     return Err(Refusal::NotUnderstood);
@@ -115,6 +116,9 @@ impl<O: Origins> Server<O> {
             }
             Wanted::FollowTraced { follow, share, screened, sampling } => {
                 return following(follow, share, screened, Some(sampling));
+            }
+            Wanted::FollowTo { follow, share, screened, sampling, .. } => {
+                return following(follow, share, screened, sampling);
             }
             Wanted::Read { offset, maximum_messages } => {
                 source.read(offset, maximum_messages.max(1), Duration::ZERO).await.map(|read| self.raw(&read))

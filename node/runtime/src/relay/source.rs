@@ -77,6 +77,8 @@ struct State {
     sends_rules: bool,
     /// Relays are asked to trace messages. False if tracing is off, or the relay did not understand the request.
     asks_traces: bool,
+    /// Checksum of the target's topic. None if the relay did not understand it.
+    target_topic: Option<u32>,
 }
 
 /// Assigns a number to each connection to a broker.
@@ -120,6 +122,7 @@ impl<D: Source> RelaySource<D> {
             way: Way::new(&relayed.relaying.settings),
             following: None,
             has_relayed: false,
+            target_topic: relayed.target.topic,
             is_interrupted: false,
             sends_rules: has_rules(&relayed.rules),
             asks_traces: relayed.relaying.settings.sampling.is_some(),
@@ -154,6 +157,7 @@ impl<D: Source> Shared<D> {
             // The rest of its batches is requested again, possibly from another relay.
             state.following = None;
             state.sends_rules = has_rules(&self.relayed.rules);
+            state.target_topic = self.relayed.target.topic;
             state.asks_traces = settings.sampling.is_some();
             state.is_interrupted |= std::mem::take(&mut state.has_relayed);
             if let Setback::Source(failure) = &setback
@@ -281,8 +285,12 @@ impl<D: Source> Shared<D> {
                     state.following = None;
                     continue;
                 }
-                Err(Setback::Refused(Refusal::NotUnderstood)) if state.asks_traces || state.sends_rules => {
-                    if std::mem::take(&mut state.asks_traces) {
+                Err(Setback::Refused(Refusal::NotUnderstood))
+                    if state.target_topic.is_some() || state.asks_traces || state.sends_rules =>
+                {
+                    if state.target_topic.take().is_some() {
+                        tracing::debug!(%node, "a relay does not tell loops by their topics, so the owner alone does");
+                    } else if std::mem::take(&mut state.asks_traces) {
                         tracing::debug!(%node, "a relay does not know how to trace messages, so the owner alone does");
                     } else {
                         tracing::debug!(%node, "a relay does not know such rules, so the owner alone applies them");
@@ -319,7 +327,7 @@ impl<D: Source> Shared<D> {
             pull_messages: *pull_messages,
             wait,
             tag_expression: rules.tag_expression.clone(),
-            target: *target,
+            target: if state.target_topic == target.topic { target.instance } else { super::NOWHERE },
             batch_bytes: u32::try_from(settings.batch_bytes).unwrap_or(u32::MAX),
             compression: settings.compression,
         };
@@ -329,7 +337,11 @@ impl<D: Source> Shared<D> {
             rules: Box::new(rules.clone()),
             revision: REVISION,
         });
-        match (settings.sampling.filter(|_| state.asks_traces), screened, share) {
+        let sampling = settings.sampling.filter(|_| state.asks_traces);
+        if let Some(topic) = state.target_topic {
+            return Wanted::FollowTo { follow, share: *share, screened, sampling, topic };
+        }
+        match (sampling, screened, share) {
             (Some(sampling), screened, share) => Wanted::FollowTraced { follow, share: *share, screened, sampling },
             (None, Some(Screened { region, topic, rules, revision }), share) => {
                 Wanted::FollowRules { follow, share: *share, region, topic, rules, revision }

@@ -253,7 +253,7 @@ impl Pair {
             topic: "orders".to_owned(),
             rules,
             share: None,
-            target: InstanceIdentity(0xb),
+            target: InstanceIdentity(0xb).into(),
             pull_messages: 1024,
         };
         RelaySource::new(self.direct.clone(), relayed)

@@ -96,6 +96,15 @@ pub(crate) enum Wanted {
     /// Like any of the three `Follow` requests, with tracing near the source. A node that does not know this request
     /// refuses it, and gets one of the others.
     FollowTraced { follow: Follow, share: Option<Share>, screened: Option<Screened>, sampling: Sampling },
+    /// Like any of these, and only messages that have passed the topic with this checksum are loops. A node that
+    /// does not know this request refuses it, and gets one of the others, which then drops no loops.
+    FollowTo {
+        follow: Follow,
+        share: Option<Share>,
+        screened: Option<Screened>,
+        sampling: Option<Sampling>,
+        topic: u32,
+    },
 }
 
 /// Rules applied by a relay, as in [`Wanted::FollowRules`].

@@ -18,6 +18,7 @@ use causeway_replication::ReplicateSettings;
 use causeway_replication::settings::Takeover;
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::readers::{everything_is_delivered, next_reader};
 use crate::simulation::broker;
 use crate::simulation::broker::{Brokers, Hardship};
 use crate::simulation::judge::{Judge, agree, at_the_end, everything_is_copied, left};
@@ -74,6 +75,11 @@ pub(super) struct Setup {
 impl Setup {
     fn is_strict(self) -> bool {
         self.seed % STRICT_ONE_IN == STRICT_ONE_IN - 1
+    }
+
+    /// Two seeds in five have them. Defects are those of partitions.
+    fn has_readers(self) -> bool {
+        self.defect.is_none() && self.seed % 5 < 2
     }
 
     fn times(self) -> u32 {
@@ -138,6 +144,8 @@ pub(super) struct Driver {
     leaving: BTreeMap<NodeId, Leaving>,
     /// Time of the next request to end a process; none after the end of all failures.
     next_end: Option<Duration>,
+    /// Time of the next attempt to create a reader.
+    next_reader: Duration,
     asked_to_end: u64,
     ended_well: u64,
 }
@@ -177,6 +185,7 @@ impl Driver {
             kept_back: Vec::new(),
             leaving: BTreeMap::new(),
             next_end: Some(Duration::from_millis(ENDS.end)),
+            next_reader: Duration::ZERO,
             asked_to_end: 0,
             ended_well: 0,
         }
@@ -195,7 +204,10 @@ impl Driver {
         brokers.calm();
         let recovers_within = end + recovery;
         self.until(recovers_within, |driver| {
-            driver.simulation.is_whole() && everything_is_copied(&driver.around.brokers, driver.simulation.committed())
+            driver.simulation.is_whole()
+                && (!driver.setup.has_readers()
+                    || everything_is_delivered(&driver.around.brokers, driver.simulation.committed()))
+                && everything_is_copied(&driver.around.brokers, driver.simulation.committed())
         })
         .await?;
         let recovered = self.began.elapsed();
@@ -243,6 +255,7 @@ impl Driver {
             }
             self.simulation.pass(now);
             agree(&self.around.brokers, self.simulation.committed());
+            self.around.deliveries.look(self.simulation.committed())?;
             for resident in self.residents.values_mut() {
                 resident.run(context);
             }
@@ -255,6 +268,7 @@ impl Driver {
             }
             self.hand_in_what_was_kept_back();
             self.end_some(now);
+            self.add_reader(now);
             self.spread();
             self.judge.look(&self.around.brokers, self.simulation.committed())?;
             if now >= end || is_so(self) {
@@ -319,6 +333,17 @@ impl Driver {
             }
             simulation.propose(node, command)
         })
+    }
+
+    fn add_reader(&mut self, now: Duration) {
+        if self.setup.has_readers()
+            && now >= self.next_reader
+            && let Some(command) = next_reader(self.simulation.committed())
+            && let Some(node) = self.random.pick(&Vec::from_iter(self.residents.keys().copied()))
+        {
+            self.next_reader = now + Duration::from_millis(500);
+            self.simulation.propose(node, command);
+        }
     }
 
     /// Asks a process to end at random times, and completes those that are ready.

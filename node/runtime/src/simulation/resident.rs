@@ -18,7 +18,7 @@ use causeway_core::state::State;
 use causeway_replication::gauge::PartitionGauge;
 use causeway_replication::lease::{LeaseKeeper, MARGIN};
 use causeway_replication::transform::given::GivenTo;
-use causeway_replication::{self, PartitionExit, ReadAheadBudget, ReplicateSettings};
+use causeway_replication::{self, PartitionExit, ReplicateSettings};
 use futures::FutureExt as _;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, LocalSet};
@@ -72,6 +72,7 @@ type Gauges = Arc<Mutex<Vec<(usize, Arc<PartitionGauge>)>>>;
 /// Shared by all processes of a simulation.
 pub(super) struct Surroundings {
     pub(super) brokers: Arc<Brokers>,
+    pub(super) deliveries: super::readers::Deliveries,
     settings: Arc<ReplicateSettings>,
     /// Injected defect.
     fault: Fault,
@@ -89,6 +90,7 @@ impl Surroundings {
             settings: Arc::new(settings),
             fault,
             gauges: Arc::default(),
+            deliveries: Default::default(),
             secrets: Arc::new(SecretStore::open(directory.path()).unwrap()),
             _directory: directory,
         }
@@ -128,25 +130,18 @@ impl Resident {
         let (at_end, ended) = watch::channel(false);
         let (link, gauges) = (Link::new(node, Arc::clone(&around.brokers)), Arc::clone(&around.gauges));
         let fault = around.fault;
+        let instances = ClientPool::new(
+            window.watch(),
+            Arc::clone(&around.secrets),
+            ConnectionSettings::default(),
+            Name::new("default").unwrap(),
+        );
+        let shared = Shared::new(Arc::new(instances), Arc::clone(&around.settings));
         let deps = Deps {
             me: node,
             proposer: window.clone(),
-            shared: Shared {
-                instances: Arc::new(ClientPool::new(
-                    window.watch(),
-                    Arc::clone(&around.secrets),
-                    ConnectionSettings::default(),
-                    Name::new("default").unwrap(),
-                )),
-                buffers: Arc::default(),
-                copied: Arc::default(),
-                history: Arc::default(),
-                retries: Arc::default(),
-                budget: Arc::new(ReadAheadBudget::new(around.settings.node_read_ahead_bytes)),
-                settings: Arc::clone(&around.settings),
-                relaying: None,
-                tracer: None,
-            },
+            readers: around.deliveries.readers(&around.brokers, &shared, window.watch()),
+            shared,
             lease: keeper.lease(),
             board: Arc::new(StatusBoard::default()),
             progress: Arc::clone(&progress),

@@ -1,4 +1,4 @@
-//! Commits the progress of all partitions: one proposal for all of them, at most ten per second.
+//! Commits the progress of all partitions in one proposal, at most ten times a second, and that of readers beside it.
 //!
 //! A proposal costs one disk barrier whatever its size, so it contains everything that changed. Only checkpoints
 //! reported by a pipeline are proposed. At most one proposal is in flight, so reports reach the state machine in order.
@@ -6,10 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use causeway_core::bus::BusCommand;
 use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::outcome::Outcome;
 use causeway_replication::clock;
+use futures::future::{join, join_all};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -25,6 +27,9 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of partitions in one proposal. Limits the size of a log entry; the others come first in the next one.
 pub const MAXIMUM_REPORTS: usize = 1_000;
 
+/// The same for readers, each of which has a position for every queue.
+const MAXIMUM_READERS: usize = 200;
+
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,7 +42,8 @@ pub struct Keeping<P> {
     pub interval: Duration,
 }
 
-/// Result of one round.
+/// Result of one round. Of two results, the greater one counts.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Round {
     /// Nothing to report.
     Idle,
@@ -86,8 +92,29 @@ pub async fn keep<P: Proposer>(keeping: Keeping<P>, mut stop: watch::Receiver<bo
     }
 }
 
-/// Makes one proposal, unless there is nothing to report.
 async fn round<P: Proposer>(keeping: &Keeping<P>) -> Round {
+    let (partitions, readers) = join(commit_partitions(keeping), commit_readers(keeping)).await;
+    partitions.max(readers)
+}
+
+async fn commit_readers<P: Proposer>(Keeping { me, proposer, progress, .. }: &Keeping<P>) -> Round {
+    let (reports, ended) = progress.readers.collect(*me, &proposer.view());
+    let entries = reports.chunks(MAXIMUM_READERS).map(|reports| {
+        timeout(
+            PROPOSAL_TIMEOUT,
+            proposer.propose(Command::Bus(BusCommand::Record { node: *me, reports: reports.to_vec() })),
+        )
+    });
+    if !join_all(entries).await.iter().all(|result| matches!(result, Ok(Ok(_)))) {
+        tracing::warn!(reports = reports.len(), "progress of targets and sources was not committed; retrying");
+        return Round::Failed;
+    }
+    progress.readers.settle(&ended);
+    if reports.is_empty() { Round::Idle } else { Round::Committed }
+}
+
+/// Makes one proposal, unless there is nothing to report.
+async fn commit_partitions<P: Proposer>(keeping: &Keeping<P>) -> Round {
     let progress = keeping.progress.collect(MAXIMUM_REPORTS);
     if progress.is_empty() {
         return Round::Idle;

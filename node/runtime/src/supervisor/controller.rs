@@ -17,12 +17,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_cluster::liveness::LivenessSnapshot;
-use causeway_core::bus::BusCommand;
 use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::node::{Liveness, MemberRole};
 use causeway_core::outcome::Outcome;
-use causeway_core::plan::{Limits, Members, next_member_change, plan};
+use causeway_core::plan::{Limits, Members, loser, next_member_change, plan};
 use causeway_core::state::State;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -161,7 +160,7 @@ async fn place<A: Authority>(authority: &A, grounds: &mut Grounds) -> Placing {
     if commands.is_empty() {
         return Placing::Rests;
     }
-    let losers = losers(view, &commands);
+    let losers: BTreeSet<NodeId> = commands.iter().filter_map(|command| loser(view, command)).collect();
     if losers.is_empty() {
         return if carry_out(authority, term, commands).await { Placing::Done } else { Placing::Failed };
     }
@@ -175,18 +174,6 @@ async fn place<A: Authority>(authority: &A, grounds: &mut Grounds) -> Placing {
     // If a node asked for a lease in the meantime, the plan is stale.
     authority.resume_leases(term);
     Placing::Done
-}
-
-/// Nodes that lose a partition or a reader without having released it.
-fn losers(view: &State, commands: &[Command]) -> BTreeSet<NodeId> {
-    let loser = |command: &Command| match command {
-        Command::Assign { partition, node, .. } => view.partitions.get(partition)?.owner.filter(|owner| owner != node),
-        Command::Bus(BusCommand::Assign { reader, node, .. }) => {
-            view.readers.get(reader)?.owner.filter(|owner| owner != node)
-        }
-        _ => None,
-    };
-    commands.iter().filter_map(loser).collect()
 }
 
 /// Returns whether all commands were committed or refused.

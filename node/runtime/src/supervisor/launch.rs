@@ -20,11 +20,10 @@ use causeway_core::stream::{FilterAt, Stream};
 use causeway_replication::gauge::{PartitionGauge, ReadPath};
 use causeway_replication::lease::LeaseGuard;
 use causeway_replication::request_error::RequestError;
-use causeway_replication::traces::Tracer;
 use causeway_replication::transform::given::GivenTo;
+use causeway_replication::transform::passed::LoopTarget;
 use causeway_replication::{
-    Buffers, CopiedMessages, DeadLetterSink, HistoryReads, InFlight, PartitionExit, PartitionJob, ProgressCell,
-    ReadAheadBudget, ReplicateSettings, Retries, Share, StopSignal, StreamThrottle, namespace,
+    DeadLetterSink, InFlight, PartitionExit, PartitionJob, ProgressCell, Share, StopSignal, StreamThrottle, namespace,
 };
 use causeway_rocketmq::Subscription;
 use causeway_rules::tag::TagExpression;
@@ -33,9 +32,11 @@ use tokio::sync::Mutex;
 use tracing::Instrument as _;
 
 use crate::connections::{ClientPool, Purpose};
-use crate::relay::{RelayedQueue, RelayedSource, Relaying};
+use crate::relay::{RelayedQueue, RelayedSource};
 use crate::supervisor::dead_letter_topic::DeadLetterTopic;
 use crate::supervisor::launch::ends::Ends;
+
+pub use crate::shared::Shared;
 
 /// Committed state of a partition at the start of its run.
 #[derive(Debug, Clone)]
@@ -74,26 +75,6 @@ impl PartitionSnapshot {
         let all = instances.given.of(instances, self.stream.spec.target_route(), self.source.identity).await?;
         Ok(GivenTo { all, topic: self.stream.spec.target.topic.as_str().into() })
     }
-}
-
-/// Shared by all runs of the node.
-#[derive(Clone)]
-pub struct Shared {
-    pub instances: Arc<ClientPool>,
-    /// Limits the bytes that all runs together read ahead.
-    pub budget: Arc<ReadAheadBudget>,
-    /// Pool of buffers.
-    pub buffers: Arc<Buffers>,
-    /// Recently copied messages of sources that may redeliver them.
-    pub copied: Arc<CopiedMessages>,
-    /// Coordinates the runs while some of them read history.
-    pub history: Arc<HistoryReads>,
-    pub retries: Arc<Retries>,
-    pub settings: Arc<ReplicateSettings>,
-    /// Reads sources in other regions through relays; none if disabled, or without a cluster.
-    pub relaying: Option<Relaying>,
-    /// Message tracing; none if disabled.
-    pub tracer: Option<Arc<Tracer>>,
 }
 
 /// Input of a run.
@@ -171,7 +152,7 @@ async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, Partition
         topic: namespace::bare(&source.spec, &stream.spec.source.topic),
         rules: relayed_rules(stream, partition),
         share: Share::of(stream, id),
-        target: target.identity,
+        target: LoopTarget::new(target.identity, &stream.spec.target.topic),
         pull_messages: shared.settings.pull_messages,
     });
     if relayed.is_none() {

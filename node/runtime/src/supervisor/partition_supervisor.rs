@@ -14,7 +14,9 @@
 
 mod hand_over;
 mod pacing;
+mod readers;
 mod restart;
+mod subject;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +29,6 @@ use causeway_core::command::Command;
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{Epoch, NodeId, Timestamp};
-use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
@@ -41,15 +42,17 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use self::subject::Subject;
 use super::reconcile::{action, affected};
 use crate::proposer::Proposer;
+use crate::readers::Readers;
 use crate::status::StatusBoard;
 use crate::supervisor::back_off::BackOff;
 use crate::supervisor::exits::{EndedRun, FailureStreak, RestartDecision, Shown, WAITS_FOR_LEASE, judge};
 use crate::supervisor::launch::{Launch, PartitionSnapshot, Shared};
-use crate::supervisor::partition_actor::{PartitionActor, RunEnded};
 use crate::supervisor::progress_board::ProgressBoard;
 use crate::supervisor::reconcile::{Action, Run, RunVersions, Running, still_backs_off, versions_to_run};
+use crate::supervisor::run_actor::{RunActor, RunEnded};
 use crate::supervisor::target_locks::TargetLocks;
 use crate::supervisor::throttles::{StreamThrottles, share_history};
 use crate::supervisor::view_changes::{ViewChanged, view_changes};
@@ -84,6 +87,7 @@ pub struct Deps<P> {
     /// Threads that run the partitions. If empty, partitions run on the supervisor's thread.
     pub arbiters: Vec<ArbiterHandle>,
     pub launcher: Launcher,
+    pub readers: Readers,
 }
 
 impl<P: Proposer> Deps<P> {
@@ -103,41 +107,6 @@ impl<P: Proposer> Deps<P> {
     }
 }
 
-/// Fields of every log line about a run.
-#[derive(Clone)]
-struct Subject {
-    pub(crate) stream: Name,
-    pub(crate) partition: PartitionId,
-    epoch: Epoch,
-}
-
-impl Subject {
-    /// The current ownership of a partition.
-    fn about(view: &State, id: &PartitionId) -> Option<Self> {
-        let stream = view.stream_name_of(id)?.clone();
-        Some(Self { stream, partition: id.clone(), epoch: view.partitions.get(id)?.epoch })
-    }
-
-    /// Logs the committed consequence of an exit: a fault waits for an operator, a rewind heals by itself.
-    fn committed(&self, command: &Command, outcome: &Outcome) {
-        let Self { stream, partition, epoch } = self;
-        match command {
-            Command::RaiseFault { fault, .. } if matches!(outcome, Outcome::NewEpoch(_)) => {
-                tracing::warn!(%stream, %partition, %epoch, fault = fault.cause(), "a record is parked; copying goes on behind it");
-            }
-            Command::RaiseFault { fault, .. } => {
-                let code = fault.code();
-                tracing::error!(%stream, %partition, %epoch, %code, fault = fault.cause(), "partition stopped: action needed");
-            }
-            Command::Rewind { checkpoint, .. } => {
-                let source_next = checkpoint.source_next;
-                tracing::warn!(%stream, %partition, %epoch, source_next, "the target lost messages; copying goes back");
-            }
-            _ => {}
-        }
-    }
-}
-
 struct RunHandle {
     subject: Subject,
     stop: StopSignal,
@@ -149,7 +118,7 @@ struct RunHandle {
     /// The stream continues after records that cannot be copied.
     tolerant: bool,
     resends: bool,
-    _actor: Addr<PartitionActor>,
+    _actor: Addr<RunActor<PartitionId>>,
 }
 
 /// Kept of a partition between its runs.
@@ -170,9 +139,11 @@ pub struct PartitionSupervisor<P> {
     seen: Arc<State>,
     /// Partitions to reconcile even if the state has not changed.
     due: BTreeSet<PartitionId>,
+    readers: readers::Runs,
     locks: TargetLocks,
     paces: StreamThrottles,
     next_arbiter: usize,
+    running_readers: usize,
     /// A task already waits for the lease.
     waits_for_lease: bool,
     pacing: pacing::Pacing,
@@ -192,9 +163,11 @@ impl<P: Proposer> PartitionSupervisor<P> {
             memory: BTreeMap::new(),
             seen: Arc::default(),
             due: BTreeSet::new(),
+            readers: BTreeMap::new(),
             locks: TargetLocks::default(),
             paces: StreamThrottles::default(),
             next_arbiter: 0,
+            running_readers: 0,
             waits_for_lease: false,
             pacing: pacing::Pacing::default(),
             waits: JoinSet::new(),
@@ -221,6 +194,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             self.paces.keep_current(me, &view);
         }
         share_history(me, &view, &self.deps.shared.history);
+        self.reconcile_readers(&view, lease.as_ref().ok(), context);
         let (mut room, mut postponed) = (STARTS_AT_ONCE.max(due.len() / 8), false);
         for id in &due {
             self.forget_what_is_over(&view, id);
@@ -318,9 +292,9 @@ impl<P: Proposer> PartitionSupervisor<P> {
         };
         gauge.set_runs(true);
         let launcher = Arc::clone(&self.deps.launcher);
-        let actor = PartitionActor::new(id.clone(), Box::new(move || launcher(launch)), context.address().recipient());
+        let actor = RunActor::new(id.clone(), Box::new(move || launcher(launch)), context.address().recipient());
         let actor = match self.next_arbiter() {
-            Some(arbiter) => PartitionActor::start_in_arbiter(&arbiter, move |_| actor),
+            Some(arbiter) => RunActor::start_in_arbiter(&arbiter, move |_| actor),
             None => actor.start(),
         };
         self.slots.insert(
@@ -329,7 +303,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         );
         self.running.backing_off.remove(id);
         self.running.runs.insert(id.clone(), Run { versions, stopping: false });
-        self.runs.send_replace(self.running.runs.len());
+        self.count_runs();
     }
 
     fn stop(&mut self, view: &State, id: &PartitionId) {
@@ -347,7 +321,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         self.due.insert(id.clone());
         self.deps.progress.unwatch(id);
         slot.gauge.set_runs(false);
-        self.runs.send_replace(self.running.runs.len());
+        self.count_runs();
         let figures = slot.gauge.figures();
         let memory = self.memory.entry(id.clone()).or_default();
         let advanced = slot.began.durable_next.is_some_and(|began| figures.durable_next > Some(began));
@@ -459,6 +433,10 @@ impl<P: Proposer> PartitionSupervisor<P> {
         self.deps.board.partition(id, epoch, now)
     }
 
+    fn count_runs(&self) {
+        self.runs.send_replace(self.running.runs.len() + self.running_readers);
+    }
+
     fn next_arbiter(&mut self) -> Option<ArbiterHandle> {
         let place = self.next_arbiter.checked_rem(self.deps.arbiters.len())?;
         self.next_arbiter = self.next_arbiter.wrapping_add(1);
@@ -490,10 +468,10 @@ impl<P: Proposer> StreamHandler<ViewChanged> for PartitionSupervisor<P> {
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 
-impl<P: Proposer> Handler<RunEnded> for PartitionSupervisor<P> {
+impl<P: Proposer> Handler<RunEnded<PartitionId>> for PartitionSupervisor<P> {
     type Result = ();
 
-    fn handle(&mut self, message: RunEnded, context: &mut Self::Context) {
-        self.ended(&message.partition, message.exit, context);
+    fn handle(&mut self, message: RunEnded<PartitionId>, context: &mut Self::Context) {
+        self.ended(&message.id, message.exit, context);
     }
 }

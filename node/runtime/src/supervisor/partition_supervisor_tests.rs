@@ -12,9 +12,9 @@ use causeway_core::fault::{Fault, Resolution};
 use causeway_core::ids::Epoch;
 use causeway_core::name::Name;
 use causeway_core::run_state::RunState;
+use causeway_replication::PartitionExit;
 use causeway_replication::lease::{Lease, LeaseKeeper};
 use causeway_replication::settings::ReplicateSettings;
-use causeway_replication::{PartitionExit, ReadAheadBudget};
 use causeway_test_support::captured::Lines;
 use causeway_test_support::replica::{ME, OTHER, Replica, checkpoint};
 use futures::FutureExt;
@@ -82,25 +82,18 @@ impl Rig {
         let log = Arc::new(Log::default());
         let progress = Arc::new(ProgressBoard::default());
         let written = Arc::clone(&log);
+        let instances =
+            ClientPool::new(cluster.watch(), secrets, ConnectionSettings::default(), Name::new("default").unwrap());
+        let shared = Shared::new(Arc::new(instances), Arc::new(settings));
         let deps = Deps {
             me: ME,
             proposer: cluster.clone(),
-            shared: Shared {
-                instances: Arc::new(ClientPool::new(
-                    cluster.watch(),
-                    secrets,
-                    ConnectionSettings::default(),
-                    Name::new("default").unwrap(),
-                )),
-                buffers: Arc::default(),
-                copied: Arc::default(),
-                history: Arc::default(),
-                retries: Arc::default(),
-                budget: Arc::new(ReadAheadBudget::new(settings.node_read_ahead_bytes)),
-                settings: Arc::new(settings),
-                relaying: None,
-                tracer: None,
-            },
+            readers: crate::readers::Readers::new(
+                &shared,
+                cluster.watch(),
+                Arc::new(|_, _| panic!("there is no reader")),
+            ),
+            shared,
             lease,
             board: Arc::clone(&board),
             progress: Arc::clone(&progress),

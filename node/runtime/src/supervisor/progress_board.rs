@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use causeway_core::bus::ReaderId;
 use causeway_core::checkpoint::Checkpoint;
 use causeway_core::command::Progress;
 use causeway_core::ids::{Epoch, Timestamp};
@@ -23,11 +24,15 @@ use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
 use causeway_replication::gauge::PartitionGauge;
 use causeway_replication::{ProgressCell, ProgressSignals};
+use tokio::sync::oneshot;
+
+use crate::readers::board::ReaderBoard;
 
 #[derive(Debug, Default)]
 pub struct ProgressBoard {
     partitions: Mutex<Partitions>,
     signals: Arc<ProgressSignals>,
+    pub(crate) readers: ReaderBoard,
 }
 
 #[derive(Debug, Default)]
@@ -101,6 +106,13 @@ impl ProgressBoard {
                 partitions.watched.remove(id);
             }
         }
+    }
+
+    /// Has the last progress of a reader committed soon. The result completes then.
+    pub(crate) fn end_reader(&self, id: &ReaderId) -> oneshot::Receiver<()> {
+        let committed = self.readers.end(id);
+        self.signals.awaited.notify_one();
+        committed
     }
 
     /// Returns when a run has started to wait for a commit: before its first send, after a loss at the target, or
@@ -195,10 +207,11 @@ impl ProgressBoard {
     /// True if nothing is left to report.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.lock().watched.values_mut().all(|entry| {
-            entry.sample();
-            entry.waiting.is_none() && entry.in_flight.is_none()
-        })
+        self.readers.is_clean()
+            && self.lock().watched.values_mut().all(|entry| {
+                entry.sample();
+                entry.waiting.is_none() && entry.in_flight.is_none()
+            })
     }
 
     /// Safe after a panic of another holder: every step leaves the map consistent.

@@ -92,8 +92,12 @@ pub fn share_history(me: NodeId, view: &State, history: &HistoryReads) {
         let runs =
             |stream: &&Stream| stream.spec.source.instance == instance && stream.desired == DesiredState::Running;
         let partitions = view.streams.values().filter(runs).flat_map(|stream| view.partitions_of(stream.id));
+        let readers = view.readers.iter().filter(|(id, reader)| {
+            reader.runs() && view.topic_read_by(id).is_some_and(|topic| topic.instance == instance)
+        });
         let there = partitions.filter(|(id, partition)| partition.source_broker(id) == quota.broker());
-        let (own, all) = share(me, there.map(|(_, partition)| partition.owner));
+        let (own, all) =
+            share(me, there.map(|(_, partition)| partition.owner).chain(readers.map(|(_, reader)| reader.owner)));
         quota.set_share(own, all);
     }
 }

@@ -129,9 +129,6 @@ pub const TOPIC_SYNC: Restarted = Restarted { name: "topic_sync", effect: "new t
 pub const VERIFICATION: Restarted =
     Restarted { name: "verification", effect: "copies are not compared with their sources" };
 
-/// Runs the targets and sources of buses. Only this task knows their runs, and a second one would deliver beside them.
-pub const BUS_SUPERVISOR: Critical = Critical { name: "bus_supervisor" };
-
 /// Commits checkpoints. Only this task knows the reports in flight, and partitions wait for its replies.
 pub const CHECKPOINT_KEEPER: Critical = Critical { name: "checkpoint_keeper" };
 

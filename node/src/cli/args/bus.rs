@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use causeway_api::stream::PlaceSettings;
 use causeway_core::ids::Timestamp;
 use causeway_core::rules::BodyFormat;
+use causeway_core::stream::Durability;
 use clap::{Args, Subcommand};
 
 use crate::cli::args::Change;
@@ -103,6 +104,9 @@ pub struct BusArguments {
     /// Whether the answer to each delivery is recorded; true for a new bus without it
     #[arg(long, value_name = "true|false")]
     pub traces: Option<bool>,
+    /// The acknowledgement that events need: confirmed (by slave and disk, as the broker is configured) or stored
+    #[arg(long, value_name = "confirmed|stored", value_parser = parse::word::<Durability>)]
+    pub durability: Option<Durability>,
     /// Its description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
@@ -172,6 +176,8 @@ pub enum SourceCommand {
         bus: String,
         #[command(flatten)]
         settings: Box<SourceArguments>,
+        #[command(flatten)]
+        change: Change,
     },
     /// Change a source; what is not given stays. With another topic it begins anew
     #[command(alias = "change")]
@@ -180,6 +186,8 @@ pub enum SourceCommand {
         name: String,
         #[command(flatten)]
         settings: Box<SourceArguments>,
+        #[command(flatten)]
+        change: Change,
     },
     #[command(flatten)]
     Object(ObjectCommand),
@@ -240,6 +248,4 @@ pub struct SourceArguments {
     /// Its description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
-    #[command(flatten)]
-    pub change: Change,
 }

@@ -15,19 +15,19 @@ use crate::cli::exit::{Exit, Failure};
 /// # Errors
 /// [`Failure`].
 pub fn execute(session: &mut Session, command: SourceCommand) -> Result<Exit, Failure> {
-    let (source, version, typed) = match command {
-        SourceCommand::Create { name, bus, settings } => {
-            (PutSource { name, bus, ..PutSource::default() }, None, settings)
+    let (source, version, typed, change) = match command {
+        SourceCommand::Create { name, bus, settings, change } => {
+            (PutSource { name, bus, ..PutSource::default() }, None, settings, change)
         }
-        SourceCommand::Update { name, settings } => {
+        SourceCommand::Update { name, settings, change } => {
             let before = Noun::Source.get(session, &name)?;
-            (before.settings, Some(before.version), settings)
+            (before.settings, Some(before.version), settings, change)
         }
         SourceCommand::Object(command) => return Noun::Source.execute(session, command),
         SourceCommand::Retry { name, change } => return Noun::Source.decide(session, &name, None, false, change),
         SourceCommand::Skip { name, change } => return Noun::Source.decide(session, &name, None, true, change),
     };
-    let change = typed.change;
+
     let source = changed(source, *typed)?;
     let reads = source.rocketmq.is_some() || source.kafka.is_some();
     let next = if reads {
@@ -39,7 +39,7 @@ pub fn execute(session: &mut Session, command: SourceCommand) -> Result<Exit, Fa
 }
 
 /// Applies the options to a source, and keeps its other settings.
-fn changed(before: PutSource, mut typed: SourceArguments) -> Result<PutSource, Failure> {
+pub(super) fn changed(before: PutSource, mut typed: SourceArguments) -> Result<PutSource, Failure> {
     let description = typed.description.take().unwrap_or_else(|| before.description.clone());
     let empty = PutSource { name: before.name.clone(), bus: before.bus.clone(), description, ..PutSource::default() };
     let start = StartPosition::Latest;

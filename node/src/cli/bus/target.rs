@@ -119,7 +119,7 @@ fn change_rule(
     }
 }
 
-fn apply(target: &mut TargetSettings, typed: TargetArguments) -> Result<(), Failure> {
+pub(super) fn apply(target: &mut TargetSettings, typed: TargetArguments) -> Result<(), Failure> {
     let paths =
         typed.paths.into_iter().map(|(key, path)| (key, ParameterSettings::of(Some("JSONPATH"), Some(path), None)));
     let templates =

@@ -22,8 +22,9 @@ pub fn readers(session: &Session) -> Result<Vec<ReaderStatus>, Failure> {
     session.api.read::<causeway_api::List<ReaderStatus>>(&session.api.get("/v1/targets")?).map(|list| list.items)
 }
 
-fn state(state: RunState) -> Cell {
-    match state {
+fn state(reader: &ReaderStatus) -> Cell {
+    match reader.state {
+        RunState::Paused if reader.is_event_stream => Cell::toned("paused", Tone::Quiet),
         RunState::Running => Cell::toned("running", Tone::Good),
         RunState::Paused => Cell::toned("disabled", Tone::Quiet),
         RunState::Blocked => Cell::toned("retrying", Tone::Busy),
@@ -49,11 +50,12 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
         Column::right("FILTERED").spare(4),
         Column::right("RETRIES").spare(2),
     ];
-    columns.extend(wide.then_some(Column::left("NODE")));
+    columns.extend(["NODE", "INSTANCE"].map(Column::left).into_iter().filter(|_| wide));
     let mut table = Table::new(columns);
     for reader in readers {
         let (noun, name) = match &reader.rule {
             Some(rule) => ("target", format!("{}/{rule}/{}", reader.bus, reader.name)),
+            None if reader.is_event_stream => ("event-stream", reader.name.clone()),
             None => ("source", reader.name.clone()),
         };
         let counts = reader.counts;
@@ -64,12 +66,10 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
             grouped(counts.filtered),
             grouped(counts.retries),
             node,
+            reader.instance.as_ref().map(ToString::to_string).unwrap_or_default(),
         ];
         table.row(
-            [(&name).into(), (&reader.kind).into(), state(reader.state)]
-                .into_iter()
-                .chain(figures.map(Cell::from))
-                .collect(),
+            [(&name).into(), (&reader.kind).into(), state(reader)].into_iter().chain(figures.map(Cell::from)).collect(),
         );
         if let Some((why, since)) = reader.why.as_ref().zip(reader.since) {
             let code = reader.code.map(|code| format!(" ({code})")).unwrap_or_default();
@@ -108,12 +108,12 @@ pub(super) fn list(session: &mut Session, noun: Noun, views: &[ObjectView<Value>
         let verb = if noun == Noun::Secret { "set" } else { "create" };
         return session.screen.line(format!("no {0} yet; see: causeway {0} {verb} --help", noun.word()));
     }
-    let has_state = matches!(noun, Noun::Bus | Noun::Rule | Noun::Source);
+    let has_state = matches!(noun, Noun::Bus | Noun::Rule | Noun::Source | Noun::EventStream);
     let columns = [Column::left("NAME")].into_iter().chain(has_state.then_some(Column::left("STATE")));
     let mut table = Table::new(columns.chain([Column::left("SETTINGS").wrapped()]).collect());
     for view in views {
         let order = [RunState::Faulted, RunState::Blocked, RunState::Starting, RunState::Running, RunState::Paused];
-        let worst = order.into_iter().find(|state| view.status.iter().any(|status| status.state == *state));
+        let worst = order.into_iter().find_map(|state| view.status.iter().find(|status| status.state == state));
         let state = has_state.then(|| worst.map_or_else(|| Cell::toned("ready", Tone::Quiet), state));
         table.row(
             [(&view.name).into()].into_iter().chain(state).chain([own(summary(noun, &view.settings)).into()]).collect(),
@@ -137,14 +137,13 @@ fn summary(noun: Noun, settings: &Value) -> String {
             let pattern = text("/pattern").split_whitespace().collect::<Vec<_>>().join(" ");
             format!("{pattern} to {}", counted(u64::try_from(targets).unwrap_or(0), "target"))
         }
-        Noun::Source => {
-            let origin = match ["rocketmq", "kafka", "schedule", "webhook"].into_iter().find(|kind| has(kind)) {
-                Some("rocketmq") => format!("RocketMQ {}/{}", text("/rocketmq/instance"), text("/rocketmq/topic")),
-                Some("kafka") => format!("Kafka {}/{}", text("/kafka/connection"), text("/kafka/topic")),
-                Some("schedule") => format!("schedule {} {}", text("/schedule/cron"), text("/schedule/time_zone")),
-                other => other.unwrap_or("programs").to_owned(),
+        Noun::Source => format!("{} to bus {}", origin(settings), text("/bus")),
+        Noun::EventStream => {
+            let from = match text("/source/bus") {
+                "" => settings.get("source").map(origin).unwrap_or_default(),
+                bus => format!("bus {bus}"),
             };
-            format!("{origin} to bus {}", text("/bus"))
+            format!("{from} -> {}", text("/target/type"))
         }
         Noun::Connection => text("/type").to_owned(),
         Noun::Destination => format!("{} {}", text("/method"), text("/url")),
@@ -173,5 +172,15 @@ pub(super) fn show(session: &mut Session, noun: Noun, view: &ObjectView<Value>) 
     if !view.status.is_empty() {
         session.screen.line("");
         show_readers(session, &view.status);
+    }
+}
+
+fn origin(settings: &Value) -> String {
+    let text = |pointer: &str| settings.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    match ["rocketmq", "kafka", "schedule", "webhook"].into_iter().find(|kind| settings.get(kind).is_some()) {
+        Some("rocketmq") => format!("RocketMQ {}/{}", text("/rocketmq/instance"), text("/rocketmq/topic")),
+        Some("kafka") => format!("Kafka {}/{}", text("/kafka/connection"), text("/kafka/topic")),
+        Some("schedule") => format!("schedule {} {}", text("/schedule/cron"), text("/schedule/time_zone")),
+        other => other.unwrap_or("programs").to_owned(),
     }
 }

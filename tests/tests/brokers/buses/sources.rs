@@ -7,7 +7,7 @@ use causeway_tests::web::{Request, Web};
 use serde_json::{Value, json};
 
 /// A new bus whose only rule sends everything to a webhook, as the target with the name of the bus.
-fn watched(shop: &Shop, bus: &str, options: &str) -> Web {
+pub(super) fn watched(shop: &Shop, bus: &str, options: &str) -> Web {
     let web = accepting();
     shop.shell(&format!("causeway bus create {bus} --instance qingdao; causeway rule create {bus}/all"));
     shop.hook(&format!("{bus}/all/{bus}"), &web, options);
@@ -15,7 +15,7 @@ fn watched(shop: &Shop, bus: &str, options: &str) -> Web {
 }
 
 /// Status and body of the answer to a POST.
-fn post(shop: &Shop, path: &str, headers: &[(&str, &str)], body: &[u8]) -> (u16, String) {
+pub(super) fn post(shop: &Shop, path: &str, headers: &[(&str, &str)], body: &[u8]) -> (u16, String) {
     let request =
         ureq::post(format!("http://{}{path}", shop.node.address())).config().http_status_as_error(false).build();
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));

@@ -14,7 +14,6 @@ use causeway_tests::scenario::Topic;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::Value;
 
-use super::buses::expect_buses_to_stay_open;
 use super::{GROUPS, LINK, STATUS_TIMEOUT, link, wait};
 
 /// Two clusters, and a link that has copied all orders.
@@ -68,7 +67,7 @@ fn wait_for_group(fixture: &Fixture, home: &str) {
 
 #[test]
 fn producers_and_consumers_move_there_and_back_without_loss_or_duplicates() {
-    let mut fixture = linked();
+    let fixture = linked();
     let (source, target) = (fixture.source.access(), fixture.target.access());
     assert!(is_closed(&fixture.target), "the standby is closed to producers");
     let first = consumed(&source, Some(70));
@@ -111,8 +110,6 @@ fn producers_and_consumers_move_there_and_back_without_loss_or_duplicates() {
     let own = java::select(&source, SOURCE, "number", &["CAUSEWAY IS NULL"]).remove(0);
     let own: BTreeSet<usize> = own.iter().map(|number| number.parse().unwrap()).collect();
     assert_eq!(own, (0..ORDERS).chain(ORDERS + 70..ORDERS + 100).collect());
-
-    expect_buses_to_stay_open(&mut fixture);
 }
 
 #[test]

@@ -126,7 +126,7 @@ pub(crate) fn rabbitmq(shop: &mut Shop) {
 }
 
 pub(crate) fn kafka(shop: &mut Shop) {
-    let kafka = Kafka::start(&["paid-orders"]);
+    let kafka = Kafka::start(&["paid-orders", "streamed", "payments"]);
     let (address, cities) = (kafka.0.address(), ["Hohhot", "Berlin", "Qingdao", "Paris", "Lima", ODD]);
     shop.new_rule();
     shop.follow(TARGETS, "--type kafka", &[("kafka.example.com:9092", &address)]);
@@ -164,6 +164,7 @@ pub(crate) fn kafka(shop: &mut Shop) {
         status["counts"]["delivered"] == 15 && status["lag_events"] == 0
     });
     shop.shell("causeway source delete records; causeway rule delete from-kafka/all");
+    super::sdks::event_streams(shop, &kafka);
 }
 
 pub(crate) fn rocketmq(shop: &mut Shop) {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use causeway_tests::events::stored;
 use causeway_tests::orders::{Order, messages};
-use causeway_tests::shop::{Shop, accepting, ids};
+use causeway_tests::servers::Kafka;
+use causeway_tests::shop::{EVENT_STREAMS, Shop, accepting, ids};
 use causeway_tests::{java, python};
 use serde_json::{Value, json};
 
@@ -75,4 +76,42 @@ pub(crate) fn python(shop: &mut Shop) {
     assert_eq!(json!(steps.into_iter().collect::<BTreeMap<_, _>>()), expected);
     assert_eq!(ids(&older, 2), ["usual", "json"]);
     assert!(older.requests().iter().all(|request| request.json()["data"] == json!({ "x": "1", "city": "呼和浩特" })));
+}
+
+/// The whole life of event streamings: RocketMQ to Kafka and to HTTP, and that Kafka topic back to RocketMQ.
+pub(crate) fn event_streams(shop: &Shop, kafka: &Kafka) {
+    let ([id, secret], web, address) = (access_key(shop, "streamer"), accepting(), kafka.0.address());
+    shop.cluster.admin().create_topic("payments", 2);
+    shop.shell(&format!(
+        "causeway target allow {}; causeway destination create partner --url {}",
+        web.address(),
+        web.url("/")
+    ));
+    shop.follow(EVENT_STREAMS, "--type kafka", &[("kafka.example.com:9092", &address)]);
+    let run =
+        |part| python::run("event_streams.py", &[shop.node.address(), &id, &secret, part, &web.url("/"), &address]);
+    let send = |numbers| java::send(&shop.cluster.access(), "payments", &messages(numbers));
+    let delivered = |count| ["to-kafka", "to-http", "from-kafka"].map(|name| shop.wait_delivered(name, count));
+    run("start");
+    send(0..6);
+    delivered(6);
+    run("pause");
+    send(6..12);
+    assert_eq!(web.requests().len(), 6);
+    run("update");
+    delivered(8);
+    shop.wait_delivered("payments", 12);
+    run("delete");
+    shop.shell("causeway event-stream delete payments; causeway destination delete partner");
+
+    let mut expected: Vec<String> = (0..7).chain([9]).map(|number| Order(number).body()).collect();
+    expected.sort();
+    let at_the_hook: Vec<String> = web.requests().iter().map(|request| request.text().to_owned()).collect();
+    let in_kafka = kafka.read("streamed").into_iter().map(|record| record.value).collect();
+    let back = stored(&shop.cluster, "from-kafka").iter().map(|message| message.text().to_owned()).collect();
+    for mut bodies in [at_the_hook, in_kafka, back] {
+        bodies.sort();
+        assert_eq!(bodies, expected);
+    }
+    assert!(!shop.shell("causeway connection list").contains("from-kafka.source"));
 }

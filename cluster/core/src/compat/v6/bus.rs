@@ -7,16 +7,16 @@ frozen! {
         buses: Map<Name, Stored<BusSpec>>, sources: Map<Name, Stored<SourceSpec>>, rules: Map<RuleId, Stored<RuleSpec>>,
         connections: Map<Name, Stored<ConnectionSpec>>, destinations: Map<Name, Stored<DestinationSpec>>,
         secrets: Map<Name, Stored<SecretSpec>>, allow_list: AllowList,
-    };
+    } later { streams };
     struct AllowList = bus::AllowList { rules: Vec<String>, version: u64 };
     struct RuleId = bus::RuleId { bus: Name, name: Name };
     enum Object = bus::Object {
         Bus(Arc<BusSpec>), Source(Arc<SourceSpec>), Rule(Arc<RuleSpec>), Connection(Arc<ConnectionSpec>),
         Destination(Arc<DestinationSpec>), Secret(Arc<SecretSpec>),
-    };
+    } later { Stream };
     enum ObjectId = bus::ObjectId {
         Bus(Name), Source(Name), Rule(RuleId), Connection(Name), Destination(Name), Secret(Name),
-    };
+    } later { Stream };
     enum BusCommand = bus::BusCommand {
         Put { object: Object, expected: Option<u64>, ends: Map<String, i64> },
         Delete { id: ObjectId },
@@ -26,12 +26,12 @@ frozen! {
         Record { node: NodeId, reports: Vec<Report> },
         Decide { reader: ReaderId, at: Skip, decision: Decision },
         Replay { rules: Vec<RuleId>, replay: Option<Replay> },
-    };
+    } later { At, Move };
     struct Report = bus::Report {
         reader: ReaderId, epoch: Epoch, revision: u64, progress: ReaderProgress, stop: Option<Stop>, releases: bool,
     };
     enum Decision = bus::Decision { Retry, Skip };
-    enum ReaderId = bus::ReaderId { Source(Name), Target { rule: RuleId, target: String } };
+    enum ReaderId = bus::ReaderId { Source(Name), Target { rule: RuleId, target: String } } later { Stream };
     struct Reader = bus::Reader {
         owner: Option<NodeId>, epoch: Epoch, revoked: bool, revision: u64, created_at: Timestamp, from: Timestamp,
         progress: ReaderProgress, stop: Option<Stop>, skips: Vec<Skip>, disabled_at: Option<Map<String, i64>>,

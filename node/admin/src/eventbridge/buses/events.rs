@@ -79,7 +79,7 @@ impl Action<'_> {
             checked
                 .push((id, event.and_then(|event| NewEvent::accept(event, &stamp)).map(|event| accepted.push(event))));
         }
-        let written = self.site.context.buses.put(&bus, &accepted).await;
+        let written = crate::buses::objects::put_events(self.site, &bus, &accepted).await;
         // Programs that do not look at the entries must notice an outage, and SDKs repeat a request only then.
         if let Some(Err(NotWritten::Failed(error))) = written.first().filter(|_| written.iter().all(Result::is_err)) {
             let status = actix_web::http::StatusCode::SERVICE_UNAVAILABLE;

@@ -26,10 +26,10 @@ use crate::eventbridge::instances::End;
 use crate::eventbridge::model::{SourceRocketmq, without_nulls};
 use crate::eventbridge::paging::page;
 
-const ROCKETMQ: &str = "SourceRocketMQParameters";
-const KAFKA: &str = "SourceKafkaParameters";
+pub(super) const ROCKETMQ: &str = "SourceRocketMQParameters";
+pub(super) const KAFKA: &str = "SourceKafkaParameters";
 const WEBHOOK: &str = "SourceHttpEventParameters";
-const SCHEDULE: &str = "SourceScheduledEventParameters";
+pub(super) const SCHEDULE: &str = "SourceScheduledEventParameters";
 /// Sources of the cloud that do not exist here.
 const OTHERS: [&str; 4] =
     ["SourceMNSParameters", "SourceRabbitMQParameters", "SourceSLSParameters", "SourceOSSEventParameters"];
@@ -158,7 +158,7 @@ impl Action<'_> {
     }
 
     /// Puts the parameters of a kind into a request. Returns them as they are to be shown.
-    fn read_origin(
+    pub(super) fn read_origin(
         &self,
         kind: &str,
         given: Members<'_>,
@@ -258,7 +258,12 @@ impl Action<'_> {
                 Some((KAFKA, json!({ "InstanceId": connection, "Topic": topic, "OffsetReset": reset })))
             }
             PutSource { webhook: Some(WebhookSettings { methods, addresses, referers }), .. } => {
-                let path = self.site.context.buses.webhook_path(source).filter(|_| self.who.role >= Role::Operator);
+                let path = self
+                    .site
+                    .context
+                    .buses
+                    .webhook_path(&Object::Source(Arc::clone(source)))
+                    .filter(|_| self.who.role >= Role::Operator);
                 let urls: Vec<String> = path.iter().map(|path| format!("{}{path}", self.origin_of_request)).collect();
                 let kind = sent
                     .remove(WEBHOOK)

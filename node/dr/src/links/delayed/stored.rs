@@ -141,7 +141,8 @@ mod tests {
         let queue = MemoryQueue::default();
         queue.append_all([message(0)]);
         let source = Names { region: "qingdao", account: "", instance: "qingdao", topic: "SCHEDULE_TOPIC_XXXX" };
-        let context = RuleContext { source, target: InstanceIdentity(2), message_bytes: 1024, already_delivered: None };
+        let context =
+            RuleContext { source, target: InstanceIdentity(2).into(), message_bytes: 1024, already_delivered: None };
         let rulebook = Rulebook::new(&rules, &[], context).unwrap();
         let keeps = |properties: &'static [u8]| {
             let record = Record { properties: Bytes::from_static(properties), ..queue.record(0) };

@@ -27,7 +27,7 @@ const MOMENT: Duration = Duration::from_millis(1);
 
 /// Source of one partition. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct ThrottledSource<S> {
+pub struct ThrottledSource<S> {
     source: S,
     shared: Arc<Shared>,
 }
@@ -60,7 +60,7 @@ struct State {
 
 impl<S: Source> ThrottledSource<S> {
     /// Wraps a source at a broker of an instance.
-    pub(crate) fn new(
+    pub fn new(
         source: S,
         history: Arc<HistoryReads>,
         (instance, broker): (&Name, &str),

@@ -39,6 +39,7 @@ impl<P: Proposer> Handler<Drain> for PartitionSupervisor<P> {
 
     fn handle(&mut self, _: Drain, _: &mut Self::Context) -> Self::Result {
         self.draining = true;
+        self.readers.values().for_each(|run| run.end.stop());
         let view = self.deps.proposer.view();
         for id in self.slots.keys().cloned().collect::<Vec<_>>() {
             self.stop(&view, &id);

@@ -1,11 +1,12 @@
-//! Actor that owns one run of a partition: it drives the pipeline and reports how it ended.
+//! Actor that owns one run of a partition or a reader: it drives the pipeline and reports how it ended.
 //!
 //! The pipeline is a future passed to the actor; copied messages never pass through a mailbox. An ended run is never
 //! resumed: the next one is built from the committed state. The actor never restarts itself, and always reports its
 //! end: a panic is caught and reported like any other exit.
 
+use std::fmt::Display;
+
 use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Message, Recipient, WrapFuture};
-use causeway_core::partition::PartitionId;
 use causeway_replication::PartitionExit;
 use futures::future::LocalBoxFuture;
 use tokio::task::JoinSet;
@@ -15,28 +16,28 @@ pub type Work = Box<dyn FnOnce() -> LocalBoxFuture<'static, PartitionExit> + Sen
 
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub struct RunEnded {
-    pub partition: PartitionId,
+pub struct RunEnded<I> {
+    pub id: I,
     pub exit: PartitionExit,
 }
 
-pub struct PartitionActor {
-    partition: PartitionId,
+pub struct RunActor<I: Send> {
+    id: I,
     work: Option<Work>,
     exit: Option<PartitionExit>,
     /// Used once. Every sender has a reserved slot in the mailbox, so this message always fits.
-    ended: Recipient<RunEnded>,
+    ended: Recipient<RunEnded<I>>,
 }
 
-impl PartitionActor {
+impl<I: Send> RunActor<I> {
     /// The run begins when the actor is started.
     #[must_use]
-    pub fn new(partition: PartitionId, work: Work, ended: Recipient<RunEnded>) -> Self {
-        Self { partition, work: Some(work), exit: None, ended }
+    pub fn new(id: I, work: Work, ended: Recipient<RunEnded<I>>) -> Self {
+        Self { id, work: Some(work), exit: None, ended }
     }
 }
 
-impl Actor for PartitionActor {
+impl<I: Clone + Display + Send + Unpin + 'static> Actor for RunActor<I> {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
@@ -57,9 +58,9 @@ impl Actor for PartitionActor {
     /// Also runs after a panic of the actor itself, in which case there is no exit.
     fn stopped(&mut self, _: &mut Self::Context) {
         let exit = self.exit.take().unwrap_or(PartitionExit::Panicked);
-        let ended = RunEnded { partition: self.partition.clone(), exit };
+        let ended = RunEnded { id: self.id.clone(), exit };
         if self.ended.try_send(ended).is_err() {
-            tracing::debug!(partition = %self.partition, "a run ended after its supervisor");
+            tracing::debug!(id = %self.id, "a run ended after its supervisor");
         }
     }
 }

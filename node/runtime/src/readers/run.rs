@@ -2,36 +2,42 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
-use causeway_core::bus::{Counts, Position, Problem, Progress, Reader, ReaderId, Replay, Skip, Stop};
+use causeway_core::bus::{Counts, Moved, Position, Problem, Progress, Reader, ReaderId, Replay, Skip, Stop};
 use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::Timestamp;
+use causeway_core::state::State;
+use causeway_core::topic::Endpoint;
 use causeway_replication::lease::LeaseGuard;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::{StopSignal, clock};
+use tokio::sync::watch;
 
-use crate::status::cause;
-use crate::{Buses, one_line};
+use super::cause::{cause, one_line};
+use super::feed::Feeds;
 
 /// Key of a problem that is not that of one queue.
-pub(crate) const WHOLE: &str = "";
+pub const WHOLE: &str = "";
 
 /// The run has to end: it was asked to, or it lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Ended;
+pub struct Ended;
 
-pub(crate) struct Run {
-    pub(crate) id: ReaderId,
+pub struct Run {
+    pub id: ReaderId,
     /// The committed state at which the run began.
-    pub(crate) reader: Arc<Reader>,
-    pub(crate) buses: Arc<Buses>,
-    pub(crate) lease: LeaseGuard,
-    pub(crate) end: StopSignal,
-    /// Bytes that all runs of the node have read and not delivered.
-    pub(crate) held: Arc<AtomicUsize>,
+    pub reader: Arc<Reader>,
+    /// The topic that its positions refer to; none for a source of another kind.
+    pub topic: Option<Endpoint>,
+    /// The topic that it should read.
+    pub(super) wanted: Option<Endpoint>,
+    pub(super) view: watch::Receiver<Arc<State>>,
+    pub lease: LeaseGuard,
+    pub end: StopSignal,
+    pub feeds: Arc<Feeds>,
     live: Mutex<Live>,
 }
 
@@ -44,39 +50,82 @@ struct Live {
     problems: BTreeMap<String, Problem>,
     stop: Option<Stop>,
     skips: Vec<Skip>,
+    /// [`Moved::copies`], without queues that were replaced.
+    copies: BTreeMap<String, Range<i64>>,
+    /// The positions to report while later writes are not durable.
+    held_back: Option<BTreeMap<String, Position>>,
 }
 
 impl Run {
+    /// None if the state has no such reader.
     pub(crate) fn new(
-        id: ReaderId,
-        reader: Arc<Reader>,
-        buses: Arc<Buses>,
+        id: &ReaderId,
+        (state, view): (&State, watch::Receiver<Arc<State>>),
         lease: LeaseGuard,
-        held: Arc<AtomicUsize>,
-    ) -> Self {
+        feeds: Arc<Feeds>,
+    ) -> Option<Self> {
+        let reader = Arc::clone(state.readers.get(id)?);
         let mut positions = reader.progress.positions.clone();
         positions.retain(|lane, _| !Replay::is_over(lane, reader.replay.as_ref()));
         let (counts, skips) = (reader.progress.counts, reader.skips.clone());
-        let live = Mutex::new(Live { positions, counts, skips, ..Live::default() });
-        Self { id, reader, buses, lease, end: StopSignal::default(), held, live }
+        let copies = reader.extensions.moved.as_ref().map(|moved| moved.copies.clone()).unwrap_or_default();
+        let live = Mutex::new(Live { positions, counts, skips, copies, ..Live::default() });
+        let (topic, wanted) = (state.topic_read_by(id).cloned(), state.topic_for(id));
+        Some(Self { id: id.clone(), reader, topic, wanted, view, lease, end: StopSignal::default(), feeds, live })
     }
 
     fn live(&self) -> MutexGuard<'_, Live> {
         self.live.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// True if the reader is to run, with the owner and the settings of this run.
-    pub(crate) fn is_of(&self, reader: &Reader) -> bool {
-        reader.runs() && (reader.epoch, reader.revision) == (self.reader.epoch, self.reader.revision)
+    /// True if the reader is to run, with the owner, the settings and the topic of this run.
+    pub(crate) fn is_current(&self, view: &State) -> bool {
+        let is_same = |reader: &Arc<Reader>| {
+            reader.runs() && (reader.epoch, reader.revision) == (self.reader.epoch, self.reader.revision)
+        };
+        view.readers.get(&self.id).is_some_and(is_same) && view.topic_for(&self.id) == self.wanted
     }
 
-    pub(crate) fn report(&self) -> (Progress, Option<Stop>) {
+    pub(super) fn has_to_move(&self) -> bool {
+        self.topic != self.wanted
+    }
+
+    pub(super) fn moved(&self) -> Option<&Moved> {
+        self.reader.extensions.moved.as_deref()
+    }
+
+    /// Offset before which the copies in a queue have a lane of their own.
+    pub(super) fn end_of_copies(&self, queue: &str) -> i64 {
+        self.live().copies.get(queue).map_or(0, |span| span.end)
+    }
+
+    /// The times in which its rule was disabled, as far as the offsets to skip do not cover them.
+    pub(super) fn disabled_times(&self) -> Vec<Range<Timestamp>> {
+        let is_before_move =
+            |time: &&Range<Timestamp>| self.has_to_move() || self.moved().is_some_and(|moved| time.start <= moved.at);
+        self.reader.extensions.disabled.iter().filter(is_before_move).cloned().collect()
+    }
+
+    /// While this is set, reports keep the positions of the moment at which it was set.
+    pub fn hold_back(&self, holds: bool) {
+        let live = &mut *self.live();
+        live.held_back = holds.then(|| live.held_back.take().unwrap_or_else(|| live.positions.clone()));
+    }
+
+    /// True if messages wait in a queue, or nothing is known about that.
+    pub(super) fn may_be_behind(&self, lane: &str) -> bool {
+        let is_unknown = self.live().ends.get(lane) == Some(&None);
+        is_unknown || self.is_behind(lane)
+    }
+
+    pub fn report(&self) -> (Progress, Option<Stop>) {
         let live = self.live();
+        let positions = live.held_back.as_ref().unwrap_or(&live.positions);
         let lag = |(lane, end): (&String, &Option<i64>)| {
-            Some(u64::try_from((*end)?.saturating_sub(live.positions.get(lane)?.next)).unwrap_or(0))
+            Some(u64::try_from((*end)?.saturating_sub(positions.get(lane)?.next)).unwrap_or(0))
         };
         let progress = Progress {
-            positions: live.positions.clone(),
+            positions: positions.clone(),
             counts: live.counts,
             lag: live.ends.iter().map(lag).sum::<Option<u64>>().filter(|_| !live.ends.is_empty()),
             problem: live.problems.values().min_by_key(|problem| problem.since).cloned(),
@@ -84,61 +133,63 @@ impl Run {
         (progress, live.stop.clone())
     }
 
-    pub(crate) fn position(&self, lane: &str) -> Option<Position> {
+    pub fn position(&self, lane: &str) -> Option<Position> {
         self.live().positions.get(lane).copied()
     }
 
     /// Everything before this position is done.
-    pub(crate) fn advance(&self, lane: &str, position: Position) {
+    pub fn advance(&self, lane: &str, position: Position) {
         set(&mut self.live().positions, lane, position);
     }
 
-    pub(crate) fn set_end(&self, lane: &str, end: Option<i64>) {
+    pub fn set_end(&self, lane: &str, end: Option<i64>) {
         set(&mut self.live().ends, lane, end);
     }
 
     /// Whether messages are known to wait in a queue.
-    pub(crate) fn is_behind(&self, lane: &str) -> bool {
+    pub fn is_behind(&self, lane: &str) -> bool {
         let live = self.live();
         live.ends.get(lane).copied().flatten().zip(live.positions.get(lane)).is_some_and(|(end, at)| at.next < end)
     }
 
     /// A queue is not read any more. Its position stays, in case it comes back.
-    pub(crate) fn forget(&self, lane: &str) {
+    pub fn forget(&self, lane: &str) {
         let mut live = self.live();
         live.ends.remove(lane);
         live.problems.remove(lane);
     }
 
-    pub(crate) fn count(&self, change: impl FnOnce(&mut Counts)) {
+    pub fn count(&self, change: impl FnOnce(&mut Counts)) {
         change(&mut self.live().counts);
     }
 
     /// Counts and logs messages that were gone before they were read.
-    pub(crate) fn note_missing(&self, lane: &str, offsets: &Range<i64>) {
+    pub fn note_missing(&self, lane: &str, offsets: &Range<i64>) {
         tracing::warn!(reader = %self.id, queue = lane, ?offsets, "messages were gone before they were read");
         self.count(|counts| counts.missing += offsets.end.abs_diff(offsets.start));
     }
 
     /// The end of the range to skip that holds this offset.
-    pub(crate) fn skipped_until(&self, lane: &str, offset: i64) -> Option<i64> {
+    pub fn skipped_until(&self, lane: &str, offset: i64) -> Option<i64> {
         let holds_it = |skip: &&Skip| skip.queue == lane && skip.offsets.contains(&offset);
         self.live().skips.iter().find(holds_it).map(|skip| skip.offsets.end)
     }
 
     /// The start of the next range to skip after this offset.
-    pub(crate) fn next_skip(&self, lane: &str, offset: i64) -> Option<i64> {
+    pub fn next_skip(&self, lane: &str, offset: i64) -> Option<i64> {
         let is_later = |skip: &&Skip| skip.queue == lane && skip.offsets.start > offset;
         self.live().skips.iter().filter(is_later).map(|skip| skip.offsets.start).min()
     }
 
     /// A queue was replaced, so its offsets hold other events.
-    pub(crate) fn forget_skips(&self, lane: &str) {
-        self.live().skips.retain(|skip| skip.queue != lane);
+    pub fn forget_skips(&self, lane: &str) {
+        let mut live = self.live();
+        live.skips.retain(|skip| skip.queue != lane);
+        live.copies.remove(lane);
     }
 
     /// Shows a problem until [`Self::clear`] is called with the same key. Logs its beginning.
-    pub(crate) fn set_problem(&self, key: &str, code: ErrorCode, why: &str) {
+    pub fn set_problem(&self, key: &str, code: ErrorCode, why: &str) {
         let (mut live, why) = (self.live(), one_line(why));
         if live.problems.is_empty() {
             tracing::warn!(reader = %self.id, %code, why = cause(Some(code), &why), "waits and retries");
@@ -147,7 +198,7 @@ impl Run {
         live.problems.insert(key.to_owned(), Problem { code: code.number(), why, since });
     }
 
-    pub(crate) fn clear(&self, key: &str) {
+    pub fn clear(&self, key: &str) {
         let mut live = self.live();
         if live.problems.remove(key).is_some() && live.problems.is_empty() {
             tracing::info!(reader = %self.id, "works again");
@@ -155,7 +206,7 @@ impl Run {
     }
 
     /// Ends the run at events that need a decision.
-    pub(crate) fn stop_at(&self, at: Skip, event: Option<String>, why: &str) {
+    pub fn stop_at(&self, at: Skip, event: Option<String>, why: &str) {
         let (code, why) = (ErrorCode::EventStopped, one_line(why));
         let (offset, cause) = (at.offsets.start, cause(Some(code), &why));
         tracing::error!(reader = %self.id, %code, queue = at.queue, offset, event, why = cause, "stopped");
@@ -166,8 +217,8 @@ impl Run {
 
     /// Checked before anything is sent. A change counts as soon as this node has applied it, without waiting for the
     /// supervisor.
-    pub(crate) fn may_send(&self) -> Result<(), Ended> {
-        let is_current = self.buses.view.borrow().readers.get(&self.id).is_some_and(|reader| self.is_of(reader));
+    pub fn may_send(&self) -> Result<(), Ended> {
+        let is_current = self.is_current(&self.view.borrow());
         // Also near the end of a lease that is then renewed: nothing else would wake the events that wait.
         if !is_current || self.lease.check().is_err() {
             self.end.stop();
@@ -175,23 +226,23 @@ impl Run {
         if self.end.is_stopped() { Err(Ended) } else { Ok(()) }
     }
 
-    pub(crate) async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Result<T, Ended> {
+    pub async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Result<T, Ended> {
         self.end.unless_stopped(work).await.map_err(|_| Ended)
     }
 
-    pub(crate) async fn sleep(&self, time: Duration) -> Result<(), Ended> {
+    pub async fn sleep(&self, time: Duration) -> Result<(), Ended> {
         self.unless_ended(tokio::time::sleep(time)).await
     }
 
     /// Shows a failure, and waits before the next attempt.
-    pub(crate) async fn back_off(&self, key: &str, error: &RequestError, waits: &mut Backoff) -> Result<(), Ended> {
+    pub async fn back_off(&self, key: &str, error: &RequestError, waits: &mut Backoff) -> Result<(), Ended> {
         self.set_problem(key, error.code, &error.why);
         self.sleep(waits.failed()).await
     }
 }
 
 /// Waits between attempts that cost an event no retry.
-pub(crate) fn waits() -> Backoff {
+pub fn waits() -> Backoff {
     Backoff::new(Duration::from_millis(200), Duration::from_secs(10))
 }
 

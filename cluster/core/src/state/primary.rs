@@ -1,0 +1,187 @@
+//! Finds the instance at which buses and event streams use a topic: the primary of the link that copies it.
+
+use std::sync::Arc;
+
+use super::{Entry, State};
+use crate::bus::{DeadLetters, EventSource, Object, Origin, ReaderId, Setting, TargetSpec, Translation, same_key};
+use crate::ids::Epoch;
+use crate::link::{Direction, Link};
+use crate::name::Name;
+use crate::outcome::{Outcome, Refusal};
+use crate::stream::Stream;
+use crate::topic::Endpoint;
+use crate::version::LAST_FROZEN_VERSION;
+
+impl State {
+    /// False while a node of an earlier release may run, which would keep using the instance that the settings name.
+    #[must_use]
+    pub fn buses_follow_links(&self) -> bool {
+        self.cluster_version > LAST_FROZEN_VERSION
+    }
+
+    /// The link that a topic follows, and the topic at the other instance. A link that has moved comes first.
+    #[must_use]
+    pub fn link_of(&self, topic: &Endpoint) -> Option<(&Link, Endpoint)> {
+        let links = self.links.values().filter_map(|link| Some((link, self.counterpart(link, topic)?)));
+        links.min_by_key(|(link, _)| (link.primary == topic.instance, link.operation.is_none()))
+    }
+
+    /// The topic that is used in place of the named one now.
+    #[must_use]
+    pub fn primary_of(&self, topic: &Endpoint) -> Endpoint {
+        let moved = self.link_of(topic).filter(|(link, _)| link.primary != topic.instance);
+        moved.map_or_else(|| topic.clone(), |(_, other)| other)
+    }
+
+    /// The stream of a link that copies a topic.
+    #[must_use]
+    pub fn link_stream(&self, link: &Link, from: &Endpoint) -> Option<&Stream> {
+        let is_member = |stream: &&Stream| stream.link.as_ref().is_some_and(|member| member.link == link.spec.name);
+        self.streams_reading(from).into_iter().find(is_member)
+    }
+
+    /// The topic at the other instance of a link, if that can take its place: the link copies every message unchanged.
+    #[must_use]
+    pub fn counterpart(&self, link: &Link, topic: &Endpoint) -> Option<Endpoint> {
+        let spec = &link.spec;
+        if !self.buses_follow_links()
+            || spec.direction != Direction::OneWay
+            || ![&spec.source, &spec.target].contains(&&topic.instance)
+        {
+            return None;
+        }
+        let (name, other) = match self.link_stream(link, topic) {
+            Some(stream) => (stream.link.as_ref()?.topic.as_str(), stream.spec.target.clone()),
+            // Topics for dead letters and traces are created with their first message.
+            None if topic.instance == spec.source && !topic.topic.starts_with('%') => {
+                let name = topic.topic.strip_prefix(&self.topic_prefix(&spec.source))?;
+                let topic = self.topic_prefix(&spec.target) + &spec.mapping.target_of(name);
+                (name, Endpoint { instance: spec.target.clone(), topic })
+            }
+            None => return None,
+        };
+        let rules = spec.options_for(name).rules;
+        (spec.selects(name) && rules.select_everything() && rules.are_only_tags()).then_some(other)
+    }
+
+    fn topic_prefix(&self, instance: &Name) -> String {
+        let namespace = self.instances.get(instance).and_then(|instance| instance.spec.namespace());
+        namespace.map(|namespace| format!("{namespace}%")).unwrap_or_default()
+    }
+
+    /// The topic that the offsets of a reader refer to.
+    #[must_use]
+    pub fn topic_read_by(&self, id: &ReaderId) -> Option<&Endpoint> {
+        self.readers.get(id)?.extensions.topic.as_ref().or_else(|| self.catalog.topic_of(id))
+    }
+
+    /// The topic that a reader should read.
+    #[must_use]
+    pub fn topic_for(&self, id: &ReaderId) -> Option<Endpoint> {
+        self.catalog.topic_of(id).map(|named| self.primary_of(named))
+    }
+
+    /// The new epoch rejects reports with the old positions.
+    pub(super) fn move_reader(
+        &mut self,
+        id: &ReaderId,
+        (epoch, revision): (Epoch, u64),
+        to: &Translation,
+        entry: Entry,
+    ) -> Result<Outcome, Refusal> {
+        let reader = self.reader_in(id, epoch)?;
+        super::expect_version(revision, reader.revision)?;
+        reader.epoch = Epoch(entry.index);
+        reader.progress.positions = super::reader::positions_at(&to.offsets);
+        reader.progress.counts.missing = reader.progress.counts.missing.saturating_add(to.missing);
+        (reader.progress.lag, reader.progress.problem) = (None, None);
+        reader.skips.clear();
+        reader.disabled_at.iter_mut().for_each(|ends| ends.clear());
+        reader.replay.iter_mut().for_each(|replay| replay.spans.clone_from(&to.replay));
+        reader.extensions.topic = Some(to.topic.clone());
+        reader.extensions.moved = Some(Arc::new(crate::bus::Moved { at: entry.at, ..to.moved.clone() }));
+        Ok(Outcome::NewEpoch(reader.epoch))
+    }
+
+    /// Changes or deletes a link. Objects that have followed it stay where they are, so their settings name that topic
+    /// afterwards.
+    pub(super) fn keeping_topics(
+        &mut self,
+        entry: Entry,
+        change: impl FnOnce(&mut Self) -> Result<Outcome, Refusal>,
+    ) -> Result<Outcome, Refusal> {
+        let before = self.clone();
+        let outcome = change(self)?;
+        for object in before.catalog.objects() {
+            let mut kept = object.clone();
+            replace_topics(&mut kept, &|named| {
+                Some(before.primary_of(named)).filter(|used| used != named && *used != self.primary_of(named))
+            });
+            if kept != object {
+                self.insert_object(&kept, entry);
+            }
+        }
+        for (id, reader) in &mut self.readers {
+            if self.catalog.topic_of(id) != before.catalog.topic_of(id) {
+                Arc::make_mut(reader).extensions.topic = before.topic_read_by(id).cloned();
+            }
+        }
+        if !Arc::ptr_eq(&self.catalog, &before.catalog) {
+            self.readers.values_mut().for_each(|reader| Arc::make_mut(reader).revision = entry.index);
+        }
+        Ok(outcome)
+    }
+}
+
+type Replacement<'a> = &'a dyn Fn(&Endpoint) -> Option<Endpoint>;
+
+fn replace_topics(object: &mut Object, with: Replacement<'_>) {
+    if object.topics().into_iter().all(|topic| with(topic).is_none()) {
+        return;
+    }
+    match object {
+        Object::Bus(bus) => replace(&mut Arc::make_mut(bus).topic, with),
+        Object::Source(source) => {
+            let source = Arc::make_mut(source);
+            if let Origin::Rocketmq(origin) = &mut source.origin {
+                replace(&mut origin.topic, with);
+                source.annotation = None;
+            }
+        }
+        Object::Rule(rule) => Arc::make_mut(rule).targets.iter_mut().for_each(|target| replace_in_target(target, with)),
+        Object::Stream(stream) => {
+            let stream = Arc::make_mut(stream);
+            match &mut stream.source {
+                EventSource::Read(Origin::Rocketmq(origin)) => replace(&mut origin.topic, with),
+                EventSource::Webhook { topic, .. } => replace(topic, with),
+                _ => {}
+            }
+            replace_in_target(&mut stream.target, with);
+        }
+        Object::Connection(_) | Object::Destination(_) | Object::Secret(_) => {}
+    }
+}
+
+fn replace(topic: &mut Endpoint, with: Replacement<'_>) {
+    if let Some(other) = with(topic) {
+        *topic = other;
+    }
+}
+
+fn replace_in_target(target: &mut TargetSpec, with: Replacement<'_>) {
+    if target.topics().any(|topic| with(topic).is_some()) {
+        target.annotation = None;
+    }
+    if let Some(DeadLetters::Topic(topic)) = &mut target.dead_letters {
+        replace(topic, with);
+    }
+    let Some(topic) = target.topic.as_ref().and_then(with) else { return };
+    let values =
+        [("instance", topic.instance.as_str()), ("InstanceId", topic.instance.as_str()), ("topic", &topic.topic)];
+    for parameter in &mut target.parameters {
+        if let Some((_, value)) = values.iter().find(|(key, _)| same_key(key, parameter.key.trim())) {
+            parameter.value = Some(Setting::Text((*value).to_owned()));
+        }
+    }
+    target.topic = Some(topic);
+}

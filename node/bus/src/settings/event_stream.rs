@@ -1,0 +1,114 @@
+//! Event streams.
+
+use causeway_api::bus::PutBus;
+use causeway_api::bus_rule::TargetSettings;
+use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
+use causeway_core::about::About;
+use causeway_core::bus::{EventSource, EventStreamSpec, Origin};
+use causeway_core::error_code::ErrorCode;
+use causeway_core::state::State;
+use causeway_core::stream::DesiredState;
+use causeway_replication::topic_name::Access;
+use causeway_rules::pattern::Pattern;
+
+use super::source::shown_origin;
+use super::{Checked, Checker, shown_target};
+
+const MAXIMUM_ABOUT_BYTES: usize = 64 * 1024;
+
+impl Checker<'_> {
+    /// # Errors
+    /// All faults.
+    pub fn event_stream(mut self, request: &PutEventStream) -> Checked<EventStreamSpec> {
+        let name = self.name("name", &request.name);
+        let before = name.as_ref().and_then(|name| self.view.catalog.streams.get(name)).map(|stored| &stored.spec);
+        // What stays is not checked again: an address that has left the allow-list must not prevent a pause.
+        let source = match before.filter(|before| shown_source(self.view, &before.source) == request.source) {
+            Some(same) => Some(same.source.clone()),
+            None => {
+                let mut inner = Checker::new(self.buses, self.view);
+                let source = inner.event_source(request, before.map(|before| &before.source));
+                self.add_below("source", inner.faults);
+                source
+            }
+        };
+        for fault in Pattern::compile_for_bus(&request.pattern).err().unwrap_or_default() {
+            self.add(ErrorCode::InvalidFilter, "pattern", fault);
+        }
+        let wanted = TargetSettings { id: "target".to_owned(), ..request.target.clone() };
+        let (bus, kept) = (request.source.bus.as_deref().unwrap_or_default(), before.map(|before| &before.target));
+        let same = kept.filter(|kept| shown_target(self.view, kept) == wanted).cloned();
+        let target = same.or_else(|| self.target("target", bus, &wanted, kept));
+        let read = source.as_ref().and_then(EventSource::topic).map(|topic| self.view.primary_of(topic));
+        if target.iter().flat_map(|target| target.topics()).any(|topic| Some(self.view.primary_of(topic)) == read) {
+            self.refuse("target", "it would write into the topic that it reads: name another one");
+        }
+        if request.desired == DesiredState::Ready && before.is_some_and(|before| before.desired != DesiredState::Ready)
+        {
+            self.refuse("desired", "it has been started: write running or paused");
+        }
+        let about = About::from(request.about.clone());
+        if about.text_bytes() > MAXIMUM_ABOUT_BYTES {
+            self.refuse("about", format_args!("it is longer than {MAXIMUM_ABOUT_BYTES} bytes"));
+        }
+        let (pattern, PutEventStream { desired, durability, .. }) = (request.pattern.clone(), request.clone());
+        self.end(name.zip(source).zip(target).map(|((name, source), target)| EventStreamSpec {
+            name,
+            about,
+            source,
+            pattern,
+            target,
+            desired,
+            durability,
+            extensions: Default::default(),
+        }))
+    }
+
+    fn event_source(&mut self, request: &PutEventStream, before: Option<&EventSource>) -> Option<EventSource> {
+        let (kept, kept_topic) = match before {
+            Some(EventSource::Webhook { webhook, topic }) => {
+                (Some(Origin::Webhook(webhook.clone())), Some(topic.topic.clone()))
+            }
+            _ => (None, None),
+        };
+        let EventSourceSettings { bus, instance, .. } = &request.source;
+        match (self.origin(&request.source.clone().into(), kept.as_ref())?, bus, instance) {
+            (Origin::Application, Some(bus), None) => return self.existing_bus("bus", bus).map(EventSource::Bus),
+            (Origin::Webhook(webhook), None, Some(instance)) => {
+                let topic = kept_topic.unwrap_or_else(|| {
+                    PutBus::new(&request.name, instance).usual_topic().replacen("BUS", "WEBHOOK", 1)
+                });
+                return Some(EventSource::Webhook { webhook, topic: self.topic("", instance, &topic, Access::Write)? });
+            }
+            (Origin::Webhook(_), None, None) => self.refuse("instance", "name the instance at which requests wait"),
+            (origin, None, None) if origin.reads() => return Some(EventSource::Read(origin)),
+            _ => self.refuse("", "write one of rocketmq, kafka, bus, schedule, and webhook with instance"),
+        }
+        None
+    }
+}
+
+fn shown_source(view: &State, source: &EventSource) -> EventSourceSettings {
+    match source {
+        EventSource::Read(origin) => shown_origin(view, origin).into(),
+        EventSource::Bus(bus) => EventSourceSettings { bus: Some(bus.to_string()), ..Default::default() },
+        EventSource::Webhook { webhook, topic } => EventSourceSettings {
+            instance: Some(topic.instance.to_string()),
+            ..shown_origin(view, &Origin::Webhook(webhook.clone())).into()
+        },
+    }
+}
+
+#[must_use]
+pub fn shown_event_stream(view: &State, stream: &EventStreamSpec) -> PutEventStream {
+    PutEventStream {
+        name: stream.name.to_string(),
+        source: shown_source(view, &stream.source),
+        pattern: stream.pattern.clone(),
+        target: shown_target(view, &stream.target),
+        desired: stream.desired,
+        durability: stream.durability,
+        about: (&stream.about).into(),
+    }
+    .normalized()
+}

@@ -1,0 +1,52 @@
+//! The topics that a message has passed. Provenance names all its instances, and only its last topic.
+
+use causeway_core::delayed::is_delay_topic;
+use causeway_core::ids::InstanceIdentity;
+use causeway_core::provenance::{Kind, Provenance, TOPICS_PROPERTY};
+use causeway_rocketmq::wire::record::{Record, body_crc};
+
+/// A topic of an instance, to which a message must not return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LoopTarget {
+    pub instance: InstanceIdentity,
+    /// Checksum of the name; none for every topic.
+    pub topic: Option<u32>,
+}
+
+impl From<InstanceIdentity> for LoopTarget {
+    fn from(instance: InstanceIdentity) -> Self {
+        Self { instance, topic: None }
+    }
+}
+
+impl LoopTarget {
+    #[must_use]
+    pub fn new(instance: InstanceIdentity, topic: &str) -> Self {
+        Self { instance, topic: Some(body_crc(topic.as_bytes())) }
+    }
+
+    /// True if a copy has been there, or may have been. One that waits in a delay topic is bound for another topic
+    /// than its stream's target.
+    #[must_use]
+    pub fn is_passed(&self, record: &Record, past: &Provenance<'_>) -> bool {
+        let may_be = |topic: Option<u32>| {
+            topic.zip(self.topic).is_none_or(|(one, other)| one == other) || is_delay_topic(&record.topic)
+        };
+        let mut hops = past.chain.iter().enumerate();
+        hops.any(|(hop, instance)| *instance == self.instance && may_be(topic_at(hop, record, past)))
+    }
+}
+
+/// Checksum of the topic at one instance of the chain. Earlier releases have not recorded it.
+fn topic_at(hop: usize, record: &Record, past: &Provenance<'_>) -> Option<u32> {
+    if hop + 1 == past.chain.len() && !past.topic.is_empty() {
+        return (past.kind != Kind::Delayed && !is_delay_topic(&past.topic)).then(|| body_crc(past.topic.as_bytes()));
+    }
+    u32::from_str_radix(str::from_utf8(record.property(TOPICS_PROPERTY)?).ok()?.split(',').nth(hop)?, 16).ok()
+}
+
+/// The value of [`TOPICS_PROPERTY`] for the next copy.
+pub(crate) fn topics(record: &Record, past: &Provenance<'_>) -> String {
+    let text = |hop| topic_at(hop, record, past).map_or_else(|| "-".to_owned(), |checksum| format!("{checksum:x}"));
+    (0..past.chain.len()).map(text).collect::<Vec<_>>().join(",")
+}
