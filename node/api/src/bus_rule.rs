@@ -58,8 +58,9 @@ impl PutRule {
 #[serde(deny_unknown_fields)]
 pub struct TargetSettings {
     /// Unique in its rule. A target keeps its position for as long as it keeps its id. That of an event
-    /// stream needs none.
-    #[serde(default, skip_serializing_if = "is_default", deserialize_with = "crate::json_text::required")]
+    /// stream is always `target`, also when it is left out.
+    #[serde(default, deserialize_with = "crate::json_text::required")]
+    #[cfg_attr(feature = "schema", schemars(!default))]
     pub id: String,
     /// `http`, `rocketmq`, `kafka`, `postgresql` ...: `docs/guides/targets.md` lists them with their parameters.
     #[serde(rename = "type")]

@@ -45,7 +45,7 @@ impl PutEventStream {
     #[must_use]
     pub fn normalized(mut self) -> Self {
         self.target.errors_tolerance = Some(self.target.tolerance());
-        self.target.id.clear();
+        "target".clone_into(&mut self.target.id);
         self
     }
 }

@@ -1,7 +1,6 @@
 //! Event streams.
 
 use causeway_api::bus::PutBus;
-use causeway_api::bus_rule::TargetSettings;
 use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
 use causeway_core::about::About;
 use causeway_core::bus::{EventSource, EventStreamSpec, Origin};
@@ -35,7 +34,7 @@ impl Checker<'_> {
         for fault in Pattern::compile_for_bus(&request.pattern).err().unwrap_or_default() {
             self.add(ErrorCode::InvalidFilter, "pattern", fault);
         }
-        let wanted = TargetSettings { id: "target".to_owned(), ..request.target.clone() };
+        let wanted = request.clone().normalized().target;
         let (bus, kept) = (request.source.bus.as_deref().unwrap_or_default(), before.map(|before| &before.target));
         let same = kept.filter(|kept| shown_target(self.view, kept) == wanted).cloned();
         let target = same.or_else(|| self.target("target", bus, &wanted, kept));
