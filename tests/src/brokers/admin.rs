@@ -157,6 +157,18 @@ impl Admin<'_> {
         lists.into_iter().chain(servers).filter_map(names).collect()
     }
 
+    /// Number of messages that the master `broker` has handed to readers.
+    pub fn served(&self, broker: usize) -> u64 {
+        const GET_BROKER_RUNTIME_INFO: i32 = 28;
+        let answer =
+            self.remote.call(&self.cluster.brokers[broker].address(), GET_BROKER_RUNTIME_INFO, &[], &[]).unwrap();
+        serde_json::from_slice::<Value>(&answer.body).unwrap()["table"]["msgGetTotalTodayNow"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap()
+    }
+
     /// Number of messages that a topic has received, over all masters.
     pub fn messages(&self, topic: &str, queues: u32) -> i64 {
         let brokers = 0..self.cluster.brokers.len();

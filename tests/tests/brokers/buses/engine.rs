@@ -2,7 +2,9 @@
 
 use causeway_tests::events::{stored, wait_count, wait_status};
 use causeway_tests::java::{self, Outgoing};
+use causeway_tests::members::{Members, succeeded};
 use causeway_tests::random::Random;
+use causeway_tests::scenario::node::NodeSettings;
 use causeway_tests::shop::{EVENT_STREAMS, Shop, accepting, block};
 use causeway_tests::web::Web;
 use serde_json::{Value, json};
@@ -140,4 +142,52 @@ pub(crate) fn chained_streams(shop: &mut Shop) {
     shop.node.wait_for("/v1/streams/t3", "the end of the ring", std::time::Duration::from_secs(60), has_looped);
     assert_eq!(topics.map(|topic| shop.cluster.admin().messages(topic, 1)), [10; 3]);
     shop.shell("for name in t1 t2 t3; do causeway stream delete $name; done");
+}
+
+pub(crate) fn read_once(shop: &mut Shop) {
+    let web = accepting();
+    shop.shell(&format!(
+        "causeway target allow {}; causeway bus create wide --instance qingdao --queues 1 --traces false",
+        web.address()
+    ));
+    let target = |id| json!({ "id": format!("wide-{id}"), "type": "http", "parameters": { "url": web.url("/") } });
+    for rule in 0..4 {
+        shop.node.post(
+            "/v1/rules",
+            &json!({ "bus": "wide", "name": format!("r{rule}"), "targets": (0..25).map(target).collect::<Value>() }),
+        );
+    }
+    let put = |number: usize| {
+        shop.shell("causeway bus put wide --type test");
+        web.wait(number * 100);
+    };
+    put(1);
+    let before = shop.cluster.admin().served(0);
+    (2..=21).for_each(put);
+    let served = shop.cluster.admin().served(0) - before;
+    println!("the broker served {served} messages for 20 events and 100 targets");
+    assert!((20..=40).contains(&served));
+    shop.shell("for rule in 0 1 2 3; do causeway rule delete wide/r$rule; done");
+}
+
+/// The only node in the region of the instance is drained.
+pub(crate) fn through_the_relay(shop: &mut Shop) {
+    let nodes = Members::found(&shop.folder.path().join("regions"), &["hohhot", "qingdao"], &NodeSettings::default());
+    let (node, web) = (nodes.node(0), accepting());
+    node.register("qingdao", &shop.cluster.access());
+    ["r1", "r2", "r3"].iter().for_each(|topic| shop.cluster.admin().create_topic(topic, 1));
+    let script = format!(
+        "causeway cluster drain node-2; causeway target allow {}
+        causeway stream create r1 --from qingdao/r1 --to qingdao/r2 --start earliest
+        causeway stream create r2 --from qingdao/r2 --to qingdao/r3 --start earliest
+        causeway event-stream create r3 --rocketmq qingdao/r3 --type http --set url={} --path 'body=$.data.body'",
+        web.address(),
+        web.url("/")
+    );
+    succeeded(&node.shell(&script, &[]));
+    nodes.wait("three relayed queues", |_| {
+        node.metric("causeway_relay_received_streams", &[]).filter(|count| *count == 3.0)
+    });
+    send(shop, "r1", &["a", "b", "c"]);
+    assert_eq!(texts(&web, 3), ["a", "b", "c"]);
 }

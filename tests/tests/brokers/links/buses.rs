@@ -214,9 +214,10 @@ fn a_bus_follows_its_link_and_survives_its_region() {
 }
 
 fn switch_over_and_back(world: &mut World) {
-    let mut enabled = 0..0;
+    let (mut enabled, again) = (0..0, accepting());
     let failed_puts = world.under_load(0, |world| {
         world.wait_streams(4);
+        world.run("site create east --stage dr");
         assert_eq!(check(&world.node().get(READINESS), "buses")["verdict"], "ready");
         assert!(world.run("link switchover dr --to hohhot --dry-run").contains("new primary"));
         world.is_late.store(true, Ordering::Relaxed);
@@ -233,9 +234,27 @@ fn switch_over_and_back(world: &mut World) {
         wait_status(world.node(), "late", "its backlog", |status| {
             status["lag_events"].as_u64().is_some_and(|lag| lag < 100)
         });
-        world.switch_over("qingdao");
+        // A replay that is not finished moves too.
+        world.run("rule create shop/again");
+        world.run(&format!("target allow {}", again.address()));
+        world.run(&format!(
+            "target create shop/again/again --type http --set url={} --events-per-second 1",
+            again.url("/")
+        ));
+        world.run("bus replay shop --rule again --from 1h");
+        assert!(world.run("site return east --dry-run").contains("bus shop"));
+        world.run("site return east --route-seconds 2");
+        world.wait_at("qingdao");
+        world.run("site delete east");
+        world.run("target update shop/again/again --events-per-second 0");
         world.wait_for_messages();
     });
+    world.nodes.wait("the replay", |_| {
+        let replayed =
+            again.requests().into_iter().map(|request| request.json()).filter(|event| event["replayname"].is_string());
+        (Received::of(replayed).put.range(..enabled.end).count() == enabled.end).then_some(())
+    });
+    world.run("rule delete shop/again");
     let all = world.deliveries();
     assert_eq!((failed_puts, all.each_ref().map(|got| got.out_of_order)), (0, [0; 4]));
     assert_eq!(all.each_ref().map(|got| got.repeats)[..3], [0; 3]);
