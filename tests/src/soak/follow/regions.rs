@@ -1,7 +1,7 @@
 //! Two clusters whose brokers have the same names, the link `dr` between them, and its moves.
 
 use std::process::Output;
-use std::thread::sleep;
+use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -16,8 +16,6 @@ use crate::soak::links::fixture::{Site, now};
 
 /// Queues of a topic on each master.
 const QUEUES: u32 = 2;
-
-const FILLER: &str = "filler";
 
 pub const TIMEOUT: Duration = Duration::from_secs(400);
 
@@ -62,8 +60,8 @@ pub fn name(site: Site) -> &'static str {
 impl Regions {
     /// Creates the topics of these applications, and waits until the link copies them.
     pub fn start(node: &Node, kinds: &[Kind]) -> Self {
-        let mut settings = ClusterSettings::several_masters(Version::V5_5_0);
-        settings.timers |= kinds.contains(&Kind::Grpc);
+        // A broker without timers fails to delete a topic.
+        let settings = ClusterSettings { timers: true, ..ClusterSettings::several_masters(Version::V5_5_0) };
         Self::with_topics(node, &settings, &kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>(), TARGET_OFFSET)
     }
 
@@ -75,17 +73,23 @@ impl Regions {
             node.register(name, &cluster.access());
             cluster
         });
-        // The first messages of the target are copies, so that the link does not copy them back.
-        source.admin().create_topic(FILLER, QUEUES);
+        // The first messages of the target have passed the topic of the source, so the link does not copy them back.
         let filler = Numbered::new(offset.unsigned_abs() * u64::from(QUEUES * MASTERS));
-        java::produce_numbered(&source.access(), FILLER, &filler);
-        for name in topics {
-            let (source, target) = (("source", FILLER), ("target", name.as_str()));
-            node.create_stream(&NewStream { name, source, target, exact_born_timestamps: false });
+        let fill = |name: &String| {
+            java::produce_numbered(&source.access(), name, &filler);
+            node.create_stream(&NewStream {
+                name,
+                source: ("source", name),
+                target: ("target", name),
+                exact_born_timestamps: false,
+            });
             node.wait_through(name, offset);
             succeeded(&node.command(&["stream", "delete", name]));
-        }
-        let create = ["link", "create", "dr", "--from", "source", "--to", "target", "--exclude", FILLER];
+            source.admin().delete_topic(name);
+            source.admin().create_topic(name, QUEUES);
+        };
+        scope(|scope| topics.iter().for_each(|name| drop(scope.spawn(|| fill(name)))));
+        let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
         succeeded(&node.command(&create));
         node.wait_for("/v1/links/dr", "every stream to run", TIMEOUT, |link| {
             link["figures"]["stream_states"]["running"] == topics.len()
