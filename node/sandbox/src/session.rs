@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use causeway::shutdown::Signals;
 use causeway_rocketmq::{Client, ClientSettings, Queue, TopicSettings};
-use causeway_sandbox_region::Region;
+use causeway_sandbox_region::{Region, temporary_folder};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -123,7 +123,7 @@ fn folder(keep: Option<&Path>) -> Result<(PathBuf, Option<tempfile::TempDir>), S
             Ok((path.to_owned(), None))
         }
         None => {
-            let temporary = tempfile::Builder::new().prefix("causeway-sandbox-").tempdir().map_err(failed)?;
+            let temporary = temporary_folder().map_err(failed)?;
             Ok((temporary.path().to_owned(), Some(temporary)))
         }
     }
@@ -320,7 +320,7 @@ mod tests {
     /// A broker checks its name server, listens, and then registers. On one thread, the test can act in between.
     #[tokio::test]
     async fn a_new_topic_has_a_route_although_the_first_check_of_the_name_server_failed() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = temporary_folder().unwrap();
         let mut region = Region::start(SOURCE, folder.path()).await.unwrap();
         let (client, name_server, broker) = (client(&region).unwrap(), region.name_server, region.broker);
         region.stop_broker().await;

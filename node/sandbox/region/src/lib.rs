@@ -7,6 +7,8 @@
 
 #![recursion_limit = "512"]
 
+mod folder;
+
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -21,6 +23,8 @@ use rocketmq_runtime::RuntimeContext;
 use rocketmq_store::MessageStoreConfig;
 use rocketmq_transport::api::ServerConfig;
 use tokio::sync::oneshot;
+
+pub use crate::folder::temporary_folder;
 
 /// Size of a commit log file. Small, so that a sandbox that runs for hours can delete old ones.
 const COMMIT_LOG_FILE_BYTES: usize = 64 * 1024 * 1024;
@@ -244,7 +248,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_taken_port_is_named_and_the_next_one_is_used() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = temporary_folder().expect("a temporary folder");
         let mut region = Region::start("hangzhou", folder.path()).await.expect("the region starts");
         let port = region.broker.port();
         region.stop_broker().await;
@@ -261,7 +265,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[tokio::test(flavor = "multi_thread")]
     async fn servers_listen_on_one_loopback_address() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = temporary_folder().expect("a temporary folder");
         let region = Region::start("hangzhou", folder.path()).await.expect("the region starts");
         let broker = region.broker.port();
         for port in [region.name_server.port(), broker - 2, broker, broker + 1] {
