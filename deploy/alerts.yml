@@ -265,3 +265,26 @@ groups:
         annotations:
           summary: "{{ $labels.name }} of bus {{ $labels.bus }} has not delivered {{ $value | humanize }} events: {{ $labels.result }}"
           description: "causeway bus replay delivers a time span again, once the cause is gone."
+
+      - alert: CausewayDeadLettersOpen
+        expr: max by (bus, rule, name) (causeway_bus_open_dead_letter_events) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.name }} of bus {{ $labels.bus }} has {{ $value | humanize }} open dead letters"
+          description: "causeway dead-letter list shows why. Send them again or discard them before the broker removes them."
+
+      - alert: CausewayTargetBehind
+        expr: max by (bus, rule, name) (causeway_bus_lag_events) > 1000 >= max by (bus, rule, name) (causeway_bus_lag_events offset 10m)
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.name }} of bus {{ $labels.bus }} is {{ $value | humanize }} events behind, and does not catch up"
+          description: "causeway target list shows its state. Raise its concurrency or its rate limit."
+
+      - alert: CausewayBackupMissing
+        expr: time() - max(max_over_time(causeway_backup_timestamp_seconds[2d])) > 2 * 86400 and count(causeway_backup_timestamp_seconds offset 2d)
+        labels: { severity: ticket }
+        annotations:
+          summary: "no node has served a backup for two days"
+          description: "journalctl -u causeway-backup says why."

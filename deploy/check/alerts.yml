@@ -156,3 +156,38 @@ tests:
         expr: sum without (alertstate, severity) (ALERTS{alertstate="firing",alertname=~".*(Link|RecoveryPoint).*"})
         exp_samples:
           - { value: 1, labels: '{alertname="CausewayLinkNotMeasured",link="dr"}' }
+
+  - name: a target falls behind and keeps dead letters, another one catches up
+    interval: 1m
+    input_series:
+      - series: causeway_bus_lag_events{bus="b",rule="r",name="slow"}
+        values: 0+100x70
+      - series: causeway_bus_lag_events{bus="b",rule="r",name="fast"}
+        values: 90000-100x70
+      - series: causeway_bus_open_dead_letter_events{bus="b",rule="r",name="slow"}
+        values: 1x70
+      - series: causeway_bus_open_dead_letter_events{bus="b",rule="r",name="fast"}
+        values: 1x30 0x40
+    promql_expr_test:
+      - eval_time: 15m
+        expr: ALERTS{alertstate="firing",bus="b"}
+        exp_samples: []
+      - eval_time: 65m
+        expr: sum by (alertname, name) (ALERTS{alertstate="firing",bus="b"})
+        exp_samples:
+          - { value: 1, labels: '{alertname="CausewayTargetBehind",name="slow"}' }
+          - { value: 1, labels: '{alertname="CausewayDeadLettersOpen",name="slow"}' }
+
+  - name: one backup, a restart, and no further backup
+    interval: 5m
+    input_series:
+      - series: causeway_backup_timestamp_seconds{node="n1"}
+        values: 0x23 7200x24 0x600
+    promql_expr_test:
+      - eval_time: 49h
+        expr: ALERTS{alertname="CausewayBackupMissing"}
+        exp_samples: []
+      - eval_time: 51h
+        expr: count(ALERTS{alertname="CausewayBackupMissing"})
+        exp_samples:
+          - { value: 1, labels: "{}" }

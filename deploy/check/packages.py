@@ -21,7 +21,7 @@ def bill(file, binary):
     assert own["hashes"][0]["content"] == hashlib.sha256(program).hexdigest()
     names = {component["name"] for component in found["components"]}
     assert names >= {"tokio", "rustls", "sled", "causeway-core", "glibc"}, names
-    assert names >= {"rskafka", "mysql_async", "tokio-postgres", "lapin", "redis", "rusty-s3"}, names
+    assert names >= {"kafka-protocol", "mysql_async", "tokio-postgres", "lapin", "redis", "rusty-s3"}, names
     assert not names & {"proptest", "causeway-sandbox", "causeway-tests", "serde_derive"}, names
     assert all("licenses" in component for component in found["components"])
     needed = {reference for entry in found["dependencies"] for reference in entry["dependsOn"]}

@@ -128,6 +128,30 @@ def streams():
     ]
 
 
+def buses():
+    # An event stream has no bus. Only the leader reports, so `max` joins the series of successive leaders.
+    def highest(query):
+        top = f"topk(10, max by (bus, rule, name) ({query}))"
+        return "{{reader}}", f'label_join({top}, "reader", " ", "bus", "rule", "name")'
+
+    def rate(metric, more=""):
+        return f'rate(causeway_bus_{metric}_total{{name=~"$name"{more}}}[$__rate_interval])'
+
+    ten = "The ten highest targets, sources and event streams."
+    failed = rate("events", ',result=~"dead_letter|dropped|missing"')
+    return [
+        chart("States", "short", "causeway status names them and the reasons.",
+              ("{{state}}", 'sum by (state) (causeway_bus_state{name=~"$name"}) > 0')),
+        chart("Lag", "short", f"Events yet to read. {ten}", highest('causeway_bus_lag_events{name=~"$name"}')),
+        chart("Delivered events", "ops", ten, highest(rate("events", ',result="delivered"'))),
+        chart("Retries", "ops", ten, highest(rate("retries"))),
+        chart("Events not delivered", "ops", "Given up, or gone before they were read.",
+              ("{{result}}", f"sum by (result) ({failed})")),
+        chart("Open dead letters", "short", f"causeway dead-letter list names them. {ten}",
+              highest('causeway_bus_open_dead_letter_events{name=~"$name"}')),
+    ]
+
+
 def nodes():
     def gauge(metric):
         return "{{node}}", f"max by (node) (causeway_{metric}{{{NODE}}})"
@@ -175,3 +199,4 @@ if __name__ == "__main__":
     (folder / "links.json").write_text(build("links", "link", "causeway_link_reporting", links()))
     (folder / "streams.json").write_text(build("streams", "stream", "causeway_inflight_bytes", streams()))
     (folder / "nodes.json").write_text(build("nodes", "node", "causeway_build_info", nodes()))
+    (folder / "buses.json").write_text(build("buses", "name", "causeway_bus_state", buses()))

@@ -13,7 +13,7 @@ Release: %{causeway_revision}
 Summary: %{causeway_summary}
 License: Apache-2.0
 AutoReqProv: no
-Requires: systemd >= 248
+Requires: systemd >= 239
 Requires(post): systemd
 
 %description

@@ -189,6 +189,7 @@ fn ask(command: Command, shared: &Shared, mut screen: Screen) -> Exit {
         Command::Source(command) => bus::source::execute(&mut session, command),
         Command::Rule(RuleCommand::OfBus(command)) => bus::rule::execute(&mut session, command),
         Command::Target(command) => bus::target::execute(&mut session, command),
+        Command::DeadLetter(command) => bus::dead_letter::execute(&mut session, command),
         Command::Connection(command) => bus::target::connection(&mut session, command),
         Command::Destination(command) => bus::target::destination(&mut session, command),
         Command::Secret(command) => bus::target::secret(&mut session, command),

@@ -14,7 +14,12 @@ async function ruleWithWebhook(user) {
   await user.press("New rule");
   await user.submit({ Name: "paid", "Event pattern": PATTERN }, "Save", /paid/);
 
-  const target = { Name: "hook", url: settings.webhook, body: "A part of the event", "Value for body": "$.data.body" };
+  const target = {
+    Name: "hook",
+    Address: settings.webhook,
+    Body: "A part of the event",
+    "Value for Body": "$.data.body",
+  };
   await user.press("Add target paid");
   await user.dialog.waitFor();
   await user.fill(target);
@@ -55,7 +60,7 @@ async function ruleWithWebhook(user) {
   );
   await user.page.getByRole("row", { name: /^hook .* running 0 20 / }).waitFor();
   await user.press("Edit paid/hook");
-  await user.submit({ "Value for body": "$.data" }, "Save", /paid/);
+  await user.submit({ "Value for Body": "$.data" }, "Save", /paid/);
   // The rule was saved again with each of its targets.
   assert.equal((await ask("get", "/v1/rules/shop/paid")).settings.pattern, PATTERN);
   await user.check("bus");
@@ -86,7 +91,11 @@ async function eventStream(user) {
   await user.follow("New stream");
   await user.press("Other sources and targets: Kafka, HTTP, databases");
   const source = { Instance: "qingdao", Topic: "payments", "Start with": "The oldest message that is kept" };
-  await user.submit({ Name: "direct", ...source, "Event pattern": PATTERN, url: settings.webhook }, "Save", /direct/);
+  await user.submit(
+    { Name: "direct", ...source, "Event pattern": PATTERN, Address: settings.webhook },
+    "Save",
+    /direct/,
+  );
   assert.equal((await ask("webhook", 41)).at(-1).source, "acs:mq");
   await user.page.getByRole("row", { name: /^direct .* running 0 20 / }).waitFor();
   await user.check("event-streams");

@@ -225,10 +225,12 @@ async function startProvider() {
         redirect_uris: [`${settings.url}/sign-on/callback`],
       },
     ],
+    // Like Okta: the ID token has the address, and only userinfo says that it is verified.
+    conformIdTokenClaims: false,
     claims: { openid: ["sub"], email: ["email", "email_verified"] },
     findAccount: (_, sub) => ({
       accountId: sub,
-      claims: () => ({ sub, email: `${sub}@example.com`, email_verified: true }),
+      claims: (use) => ({ sub, email: `${sub}@Example.com`, ...(use === "userinfo" && { email_verified: true }) }),
     }),
     pkce: { required: () => true },
   });

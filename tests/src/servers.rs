@@ -1,11 +1,13 @@
-//! Real servers that targets deliver to, on loopback: Apache Kafka from Maven Central, and PostgreSQL, MariaDB, Redis
-//! and RabbitMQ as Debian installs them. They are read with their makers' own clients.
+//! Real servers that targets deliver to, on loopback: those in Java from Maven Central, MinIO from conda-forge, and
+//! the others as Debian installs them. They are read with their makers' own clients.
 //!
-//! Each has the user [`USER`] with [`PASSWORD`], and speaks TLS as well, with the certificate of [`Server::tls`].
+//! Most have the user [`USER`] with [`PASSWORD`], and speak TLS as well, with the certificate of [`Server::tls`].
 
 mod databases;
 mod kafka;
+mod proxies;
 mod rabbitmq;
+mod stores;
 
 use std::fs;
 use std::net::TcpStream;
@@ -19,7 +21,9 @@ use tempfile::TempDir;
 
 pub use self::databases::{Mariadb, Postgresql, Redis};
 pub use self::kafka::{Kafka, KafkaRecord};
+pub use self::proxies::{keycloak, nginx, tinyproxy};
 pub use self::rabbitmq::Rabbitmq;
+pub use self::stores::{Minio, OpenSearch};
 use crate::brokers::tls::TlsFiles;
 use crate::ports::Ports;
 use crate::process::{Process, tail};
@@ -78,6 +82,15 @@ impl Server {
             }
             assert!(began.elapsed() < START_TIMEOUT, "{} does not start", self.name);
         }
+    }
+
+    pub fn set_paused(&self, is_paused: bool) {
+        let process = self.process.as_ref().expect("the server runs");
+        if is_paused { process.pause() } else { process.resume() }
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.path("log")).unwrap()
     }
 
     pub fn kill9(&mut self) {

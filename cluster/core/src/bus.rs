@@ -4,6 +4,7 @@
 //! [`Reader`] for each target and for each source that reads, which records how far it has come.
 
 mod command;
+mod dead_letters;
 mod event_stream;
 mod moved;
 mod reader;
@@ -20,6 +21,7 @@ use crate::name::Name;
 use crate::topic::Endpoint;
 
 pub use self::command::{BusCommand, BusRefusal, Decision, Report};
+pub use self::dead_letters::{ClosedLetters, ClosedSpan};
 pub use self::event_stream::{EventSource, EventStreamSpec, EventStreamSpecExtensions};
 pub use self::moved::{LeftQueue, Moved, Translation};
 pub use self::reader::{
@@ -237,7 +239,7 @@ impl Catalog {
     }
 
     /// All objects with their sizes.
-    pub(crate) fn sized(&self) -> impl Iterator<Item = (Object, usize)> {
+    pub fn sized(&self) -> impl Iterator<Item = (Object, usize)> {
         fn of<K, T>(
             all: &BTreeMap<K, Stored<T>>,
             object: fn(Arc<T>) -> Object,
@@ -255,6 +257,18 @@ impl Catalog {
 
     pub fn objects(&self) -> impl Iterator<Item = Object> {
         self.sized().map(|(object, _)| object)
+    }
+
+    pub fn remove(&mut self, id: &ObjectId) {
+        match id {
+            ObjectId::Bus(name) => drop(self.buses.remove(name)),
+            ObjectId::Source(name) => drop(self.sources.remove(name)),
+            ObjectId::Rule(rule) => drop(self.rules.remove(rule)),
+            ObjectId::Connection(name) => drop(self.connections.remove(name)),
+            ObjectId::Destination(name) => drop(self.destinations.remove(name)),
+            ObjectId::Stream(name) => drop(self.streams.remove(name)),
+            ObjectId::Secret(name) => drop(self.secrets.remove(name)),
+        }
     }
 
     /// Objects that need this one.

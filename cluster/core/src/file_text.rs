@@ -120,6 +120,12 @@ pub fn hidden_character(text: &str) -> Option<String> {
     hidden.map(|letter| format!("contains {}", name_of(letter)))
 }
 
+/// True for the beginning of a key or a certificate, which has several lines.
+#[must_use]
+pub fn is_pem(text: &str) -> bool {
+    text.trim_start_matches('\u{feff}').starts_with("-----BEGIN ")
+}
+
 /// Removes the byte-order mark and the one line end that editors and `echo` add.
 #[must_use]
 pub fn without_line_end(text: &str) -> &str {

@@ -198,7 +198,10 @@ pub struct User {
 }
 
 extensions! {
-    UserSpecExtensions {}
+    UserSpecExtensions {
+        /// Names of the buses and their objects that the user owns. With any, empty `streams` mean none.
+        701 => buses: Vec<NamePattern>,
+    }
     UserExtensions {}
 }
 

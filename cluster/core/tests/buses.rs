@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use causeway_core::bus::{
-    BusCommand, BusRefusal, BusSpec, Decision, Object, ObjectId, Position, Problem, Progress, Reader, ReaderId, Report,
-    RuleId, RuleSpec, Skip, Stop, TargetSpec,
+    BusCommand, BusRefusal, BusSpec, ClosedLetters, Decision, Object, ObjectId, Position, Problem, Progress, Reader,
+    ReaderId, Report, RuleId, RuleSpec, Skip, Stop, TargetSpec,
 };
 use causeway_core::command::{CURRENT_VERSION, Command, RenamedBroker};
 use causeway_core::delivery::{ErrorsTolerance, RetryStrategy};
@@ -218,6 +218,30 @@ fn a_decision_is_about_the_event_that_was_seen_and_a_change_ends_a_stop() {
     replica.put_rule(RuleSpec { pattern: r#"{"type":["t"]}"#.to_owned(), ..rule(&["a"]) }, 9);
     replica.report("a", &began, 8, Some(stop_at(8)));
     assert!(replica.reader("a").runs() && replica.reader("a").skips.is_empty());
+}
+
+#[test]
+fn one_request_closes_dead_letters_at_a_time_and_uncounted_ones_hide_no_later_ones() {
+    let mut replica = Replica::with_targets(&["a"]);
+    replica.plan([Liveness::Up; 2]);
+    let Reader { owner, epoch, revision, mut progress, .. } = replica.reader("a");
+    let mut report = |replica: &mut Replica, dead_letters| {
+        progress.counts.dead_letters = dead_letters;
+        let report =
+            Report { reader: target("a"), epoch, revision, progress: progress.clone(), stop: None, releases: false };
+        replica.apply(Command::Bus(BusCommand::Record { node: owner.unwrap(), reports: vec![report] }));
+    };
+    report(&mut replica, 3);
+    let until = Timestamp(i64::MAX);
+    let lock = || Command::Bus(BusCommand::LockDeadLetters { reader: target("a"), until });
+    assert_eq!(replica.apply(lock()), Outcome::Done);
+    assert_eq!(replica.apply(lock()), Outcome::Refused(BusRefusal::LettersLocked(target("a")).into()));
+    let closed = ClosedLetters { spans: Vec::new(), count: 6 };
+    let close =
+        BusCommand::CloseDeadLetters { reader: target("a"), locked_until: until, decision: Decision::Skip, closed };
+    replica.apply(Command::Bus(close));
+    report(&mut replica, 5);
+    assert_eq!((replica.reader("a").open_dead_letters(), replica.apply(lock())), (2, Outcome::Done));
 }
 
 #[test]

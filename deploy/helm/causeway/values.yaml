@@ -30,6 +30,7 @@ storage:
 
 service:
   type: ClusterIP
+  nameServerPort: 0
   annotations: {}
 
 resources:

@@ -310,8 +310,10 @@ fn of_stream(spec: &StreamSpec) -> Value {
     json!(CreateStream::from(spec))
 }
 
-fn of_user(UserSpec { role, streams, topics, .. }: &UserSpec) -> Value {
-    json!({ "role": role, "streams": streams, "topics": Some(topics).filter(|topics| !topics.is_empty()) })
+fn of_user(UserSpec { role, streams, topics, extensions, .. }: &UserSpec) -> Value {
+    let (topics, buses) =
+        (Some(topics).filter(|all| !all.is_empty()), Some(&extensions.buses).filter(|all| !all.is_empty()));
+    json!({ "role": role, "streams": streams, "topics": topics, "buses": buses })
 }
 
 fn of_instance(spec: &InstanceSpec) -> Value {

@@ -4,6 +4,9 @@
 
 pub(crate) mod events;
 pub(crate) mod objects;
+mod targets;
+
+use std::sync::PoisonError;
 
 use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
@@ -23,13 +26,14 @@ use serde_json::Value;
 
 use self::objects::{Noun, invalid, store};
 use crate::audit_record::bus::settings_of;
-use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
+use crate::http::answer::{Answer, Error, RequestFault, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
 use crate::state::AppState;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
+    targets::routes(config);
     for noun in Noun::ALL {
         let name = if noun == Noun::Rule { "{name:[^/:]+/[^/:]+}" } else { "{name:[^/:]+}" };
         let one = format!("{}/{name}", noun.path());
@@ -38,6 +42,9 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
         );
         if matches!(noun, Noun::Rule | Noun::Source | Noun::Stream) {
             config.service(routing::resource(&format!("{one}:decide")).app_data(noun).route(web::post().to(decide)));
+        }
+        if matches!(noun, Noun::Bus | Noun::Stream) {
+            config.service(routing::resource(&format!("{one}/history")).app_data(noun).route(web::get().to(history)));
         }
         let one = routing::resource(&one).app_data(noun).route(web::get().to(show));
         config.service(one.route(web::put().to(change)).route(web::delete().to(delete)));
@@ -56,7 +63,7 @@ fn noun_of(request: &HttpRequest) -> Result<Noun, Error> {
 
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let (noun, ListQuery { after, limit }) = (noun_of(&request)?, read_query(&request)?);
-    let view = site.context.cluster.view();
+    let view = site.bus_view(&who);
     let ids = view.catalog.objects().map(|object| object.id()).filter(|id| Noun::of(id) == noun);
     let mut ids: Vec<(String, ObjectId)> =
         ids.map(|id| (id.name(), id)).filter(|(name, _)| after.as_ref() < Some(name)).collect();
@@ -68,8 +75,14 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, name: P
     answer(&site, &who, &noun_of(&request)?.id(&name)?, StatusCode::OK)
 }
 
+async fn history(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
+    let id = noun_of(&request)?.id(&name)?;
+    find(&site.bus_view(&who), &id)?;
+    Ok(json(&List { items: site.bus_history.lock().unwrap_or_else(PoisonError::into_inner).points(&id), next: None }))
+}
+
 fn answer(site: &AppState, who: &Identity, id: &ObjectId, status: StatusCode) -> Answer {
-    let shown = shown(site, who, &site.context.cluster.view(), id)?;
+    let shown = shown(site, who, &site.bus_view(who), id)?;
     Ok(versioned(status, shown.version, &shown))
 }
 
@@ -110,7 +123,7 @@ pub(crate) fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
-    let object = noun_of(&request)?.read(&site, &request, payload).await?;
+    let object = noun_of(&request)?.read(&site, &who, &request, payload).await?;
     put(&site, &who, object, None, dry_run).await
 }
 
@@ -123,8 +136,8 @@ async fn change(
 ) -> Answer {
     let (noun, ChangeQuery { dry_run }) = (noun_of(&request)?, read_query(&request)?);
     let id = noun.id(&name)?;
-    check_version(&request, find(&site.context.cluster.view(), &id)?.1)?;
-    let object = noun.read(&site, &request, payload).await?;
+    check_version(&request, find(&site.bus_view(&who), &id)?.1)?;
+    let object = noun.read(&site, &who, &request, payload).await?;
     if object.id() != id {
         return Err(Error::field(ErrorCode::InvalidRequest, "name", format!("{id} keeps its name")));
     }
@@ -134,9 +147,9 @@ async fn change(
 async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u64>, dry_run: bool) -> Answer {
     let id = object.id();
     if dry_run {
-        site.check_version(Command::Bus(BusCommand::Delete { id: id.clone() }).since())?;
-        site.context.cluster.view().check_put(&object, expected)?;
-        let effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
+        objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
+        let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
+        effects.extend(targets::test_changed(site, &object).await);
         return Ok(json(&ChangePlan { dry_run, effects }));
     }
     store(site, who, object, expected).await?;
@@ -145,8 +158,15 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
 
 async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
     let (id, ChangeQuery { dry_run }) = (noun_of(&request)?.id(&name)?, read_query(&request)?);
-    let view = site.context.cluster.view();
+    let view = site.bus_view(&who);
     check_version(&request, find(&view, &id)?.1)?;
+    who.expect_unshared(&site.context.cluster.view(), &id)?;
+    let in_use = |user| BusRefusal::InUse { object: id.clone(), user }.to_string();
+    let users = Vec::from_iter(view.catalog.users_of(&id).map(in_use));
+    if !users.is_empty() {
+        let fault = |message| RequestFault { code: ErrorCode::ObjectInUse, field: None, message };
+        return Err(Error::Invalid(users.into_iter().map(fault).collect()));
+    }
     let mut effects = vec![format!("{id} {} deleted", if dry_run { "would be" } else { "is" })];
     if let Object::Bus(bus) = view.check_delete(&id)? {
         let bus = site.context.buses.at_primary(&bus);
@@ -189,7 +209,7 @@ async fn decide(
     };
     let offsets = || format!("offsets {} to {} of {}", stop.from, stop.until.saturating_sub(1), at.queue);
     let effects = vec![format!("{reader} {effect} {}", stop.event.map_or_else(offsets, |id| format!("event {id:?}")))];
-    site.context.cluster.view().check_decision(&reader, &at)?;
+    site.bus_view(&who).check_decision(&reader, &at)?;
     if !dry_run {
         let decision = if skip { Decision::Skip } else { Decision::Retry };
         site.change(&who, Command::Bus(BusCommand::Decide { reader, at, decision })).await?;
@@ -199,8 +219,7 @@ async fn decide(
 
 /// There are at most a few thousand, so the list has one page.
 async fn readers(site: Data<AppState>, who: Identity) -> Answer {
-    let items: Vec<ReaderStatus> =
-        status::all(&site.context.cluster.view()).map(|status| seen_by(&who, status)).collect();
+    let items: Vec<ReaderStatus> = status::all(&site.bus_view(&who)).map(|status| seen_by(&who, status)).collect();
     Ok(json(&List { items, next: None }))
 }
 

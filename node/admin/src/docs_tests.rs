@@ -154,6 +154,7 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
         include_str!("links/divergence.rs"),
         include_str!("links/readiness.rs"),
         include_str!("links/exposure.rs"),
+        include_str!("buses/targets.rs"),
         include_str!("sites.rs"),
         include_str!("sites/decisions.rs"),
         include_str!("sites/operations.rs"),
@@ -182,7 +183,8 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
     .concat();
     // Health checks can also use HEAD.
     let served = sources.matches(".route(web::").count() - sources.matches(".route(web::head()").count();
-    // Five routes stand once for all objects of buses, and one for the three decisions.
-    let served = served + 5 * (crate::buses::objects::Noun::ALL.len() - 1) + 2;
+    // Five routes stand once for all objects of buses, one for the three decisions, one for the two histories, and one
+    // for the two ways to close dead letters.
+    let served = served + 5 * (crate::buses::objects::Noun::ALL.len() - 1) + 2 + 1 + 1;
     assert_eq!(served, wanted.len(), "the page has {wanted:?}");
 }

@@ -23,7 +23,6 @@ mod parameters;
 mod progress;
 mod signature;
 
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::PoisonError;
 use std::time::Instant;
 
@@ -40,18 +39,20 @@ use serde_json::{Map, Value, json};
 use tokio::sync::SemaphorePermit;
 use zeroize::Zeroizing;
 
-pub use crate::eventbridge::actions::ACTIONS;
 use crate::eventbridge::actions::Action;
-pub use crate::eventbridge::buses::BUS_ACTIONS;
 use crate::eventbridge::fault::Fault;
 use crate::eventbridge::parameters::Parameters;
 use crate::eventbridge::signature::{Claim, Received};
 use crate::http::answer::random_id;
 use crate::http::body::read_bytes;
 use crate::http::identity::Identity;
+use crate::http::reverse_proxy::{base_url, client};
 use crate::http::sessions::Session;
 use crate::state::AppState;
 use crate::state::nonces::{Seen, TOLERANCE};
+
+pub use crate::eventbridge::actions::ACTIONS;
+pub use crate::eventbridge::buses::BUS_ACTIONS;
 
 const VERSION: &str = "2020-04-01";
 
@@ -121,7 +122,7 @@ async fn answer(site: &AppState, request: &HttpRequest, payload: Payload) -> Res
         return Err(Fault::invalid("Version", format_args!("only {VERSION} is known, not {}", claim.version)));
     }
     let parameters = Parameters::read(request.query_string(), &body);
-    let action = Action { site, who: &who, parameters: &parameters, origin_of_request: &origin_of(request) };
+    let action = Action { site, who: &who, parameters: &parameters, origin_of_request: &base_url(request) };
     let data = action.run(&claim.action).await?;
     Ok((claim.action, data))
 }
@@ -149,14 +150,6 @@ fn received<'r>(request: &'r HttpRequest, body: &'r [u8]) -> Received<'r> {
     }
 }
 
-/// Scheme and host under which the client has reached this node.
-fn origin_of(request: &HttpRequest) -> String {
-    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    let host = host.or(request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default();
-    let scheme = if request.app_config().secure() { "https" } else { "http" };
-    format!("{scheme}://{}", host.rsplit("://").next().unwrap_or(host))
-}
-
 /// Authenticates a request by its signature, and rejects a repeated one.
 fn authenticate(site: &AppState, request: &HttpRequest, claim: &Claim) -> Result<Identity, Fault> {
     let now = clock::now();
@@ -167,9 +160,9 @@ fn authenticate(site: &AppState, request: &HttpRequest, claim: &Claim) -> Result
     let context = &site.context;
     let proven = owner(&context.cluster.view(), &context.secrets, claim)
         .filter(|(_, secret)| claim.is_proven_by(secret))
-        .map(|(identity, _)| identity.asking_from(request.peer_addr()));
+        .map(|(identity, _)| identity.asking_from(client(request)));
     let Some(identity) = proven else {
-        let address = request.peer_addr().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.ip());
+        let address = crate::http::auth::address_of(request);
         let refused = site.gate.refuse(address, &claim.nonce, Instant::now());
         let message = "Specified signature is not matched with our calculation, or the access key is not known.";
         return Err(match refused {

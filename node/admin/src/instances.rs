@@ -180,8 +180,8 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     Ok(json(&ChangePlan { dry_run: query.dry_run, effects }))
 }
 
-/// Names all links and streams that use the instance, also those that only send dead letters there. Streams of a named
-/// link are left out, because they are deleted with it.
+/// Names everything that uses the instance, if only for dead letters. Streams of a named link are left out, because
+/// they are deleted with it.
 fn expect_unused(view: &State, name: &Name) -> Result<(), Error> {
     let links = view.links.values().filter(|link| link.spec.instances().any(|used| used == name));
     let links: Vec<&Name> = links.map(|link| &link.spec.name).collect();
@@ -190,7 +190,9 @@ fn expect_unused(view: &State, name: &Name) -> Result<(), Error> {
         !goes_with_link && stream.spec.instances().any(|used| used == name)
     });
     let streams = streams.map(|stream| format!("stream {}", stream.spec.name));
-    let users: Vec<String> = links.iter().map(|link| format!("link {link}")).chain(streams).collect();
+    let objects = view.catalog.objects().filter(|object| object.instances().contains(&name));
+    let objects = objects.map(|object| object.id().to_string());
+    let users: Vec<String> = links.iter().map(|link| format!("link {link}")).chain(streams).chain(objects).collect();
     if users.is_empty() {
         return Ok(());
     }

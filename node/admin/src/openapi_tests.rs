@@ -5,12 +5,13 @@ use std::path::Path;
 
 use causeway_api::address::AddressProbe;
 use causeway_api::audit::AuditRecord;
-use causeway_api::bus::{AllowList, Decide, ObjectView, PutBus, ReaderStatus};
+use causeway_api::bus::{AllowList, BusHistoryPoint, Decide, ObjectView, PutBus, ReaderStatus, TargetTest, TestTarget};
 use causeway_api::bus_event::{CancelReplay, EventQuery, EventView, PutEventsAnswer, StartReplay};
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret, TargetType};
 use causeway_api::bus_source::PutSource;
 use causeway_api::change::{ChangeQuery, ListQuery};
 use causeway_api::clients::ClientList;
+use causeway_api::dead_letter::{CloseDeadLetters, DeadLetterQuery, DeadLettersClosed, EventDeadLetter};
 use causeway_api::drift::{AlignQuery, Alignment, Drift, DriftQuery};
 use causeway_api::drill::{Drill, EndDrillQuery, StartDrill};
 use causeway_api::failure::{FailureList, ReplayAnswer, ReplayRequest};
@@ -407,6 +408,18 @@ fn buses(book: &mut Book) {
     }
     let answers = answers!(book, List<ReaderStatus>);
     book.add("GET /v1/targets", Parts::default(), 200, answers);
+    for request in ["GET /v1/buses/NAME/history", "GET /v1/event-streams/NAME/history"] {
+        let answers = answers!(book, List<BusHistoryPoint>);
+        book.add(request, Parts::default(), 200, answers);
+    }
+    let (parts, answers) = (book.body::<TestTarget>(), answers!(book, TargetTest));
+    book.add("POST /v1/targets:test", parts, 200, answers);
+    let (query, answers) = (book.query::<DeadLetterQuery>(), answers!(book, List<EventDeadLetter>));
+    book.add("GET /v1/dead-letters", query, 200, answers);
+    for request in ["POST /v1/dead-letters:resend", "POST /v1/dead-letters:discard"] {
+        let (parts, answers) = (book.change::<CloseDeadLetters>(), answers!(book, DeadLettersClosed));
+        book.add(request, parts, 200, answers);
+    }
     let answers = answers!(book, AllowList);
     book.add("GET /v1/allow-list", Parts::default(), 200, answers);
     let (parts, answers) = (book.change::<AllowList>(), answers!(book, AllowList, ChangePlan));

@@ -33,6 +33,9 @@ use crate::streams::status::{statuses, total_rate, worst_rpo};
 const DEFAULT_STREAMS: u8 = 50;
 const MAXIMUM_STREAMS: u8 = 200;
 const EVENTS: usize = 20;
+
+/// Time for which lost events are shown, in milliseconds.
+const RECENT_LOSS: i64 = 3_600_000;
 /// Maximum number of clients that watch, and of those of one user.
 const MAXIMUM_WATCHERS: (usize, usize) = (128, 100);
 /// Interval at which a watcher looks for a new survey.
@@ -137,10 +140,11 @@ fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
     };
     let links = view.links.values().map(shown).collect();
     drop(by_link);
-    let mut readers = BTreeMap::new();
-    for reader in causeway_bus::status::all(&view) {
-        *readers.entry(reader.state).or_default() += 1;
-    }
+    let readers = view
+        .readers
+        .iter()
+        .filter_map(|(id, reader)| Some((id.clone(), causeway_bus::status::of(&view, id, reader)?.state)))
+        .collect();
     let sums = sums(&rows.iter().collect::<Vec<_>>());
     Survey { taken: Instant::now(), at, nodes: nodes::shown(context), view, rows, sums, links, readers, events }
 }
@@ -163,6 +167,13 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
         // The reasons can name other streams. `GET /v1/links/NAME` has them without those names.
         links.iter_mut().for_each(|link| link.left_out.clear());
     }
+    let (mut readers, mut open_dead_letters, mut losing_readers) = (BTreeMap::new(), 0, 0);
+    for (id, state) in survey.readers.iter().filter(|(id, _)| who.owns(view, &id.object())) {
+        let Some(reader) = view.readers.get(id) else { continue };
+        *readers.entry(*state).or_default() += 1;
+        open_dead_letters += reader.open_dead_letters();
+        losing_readers += usize::from(reader.extensions.lost_at.is_some_and(|at| survey.at.0 - at.0 < RECENT_LOSS));
+    }
     Overview {
         at: survey.at,
         revision: revision(view),
@@ -172,7 +183,9 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
         instances: view.instances.len(),
         totals,
         flows,
-        readers: if who.sees_everything() { survey.readers.clone() } else { BTreeMap::new() },
+        readers,
+        open_dead_letters,
+        losing_readers,
         links,
         selected: rows.len(),
         streams: page.take(query.limit.unwrap_or(DEFAULT_STREAMS).into()).map(|row| row.status.clone()).collect(),

@@ -22,6 +22,8 @@ use crate::server::router_tests::{Ask, run};
 use crate::tests::{Fixture, NOW, create_orders, name, orders};
 use crate::validate;
 
+mod teams;
+
 const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
 
 /// Users of the columns. They are limited to streams and topics `orders*`.
@@ -140,6 +142,12 @@ const REQUESTS: &[(&str, &str)] = &[
     ("GET /v1/version", "ooo"),
     ("GET /v1/watch", "ooo"),
     ("GET /v1/buses", "nnn"),
+    ("GET /v1/buses/{name}/history", "nnn"),
+    ("GET /v1/event-streams/{name}/history", "nnn"),
+    ("POST /v1/targets:test", "nnn"),
+    ("GET /v1/dead-letters", "nnn"),
+    ("POST /v1/dead-letters:resend", "nnn"),
+    ("POST /v1/dead-letters:discard", "nnn"),
     ("POST /v1/buses", "nnn"),
     ("DELETE /v1/buses/{name}", "nnn"),
     ("GET /v1/buses/{name}", "nnn"),

@@ -237,6 +237,7 @@ async fn values_that_version_6_stored_are_hidden_at_once_and_sealed_after_the_up
     let target = &mut Arc::make_mut(&mut rule).targets[0];
     target.parameters = vec![constant("headers", HEADERS), constant("url", URL)];
     target.annotation = Some(json!({ "Endpoint": URL }).to_string());
+    target.extensions = Default::default();
     let (url, method) = (Setting::Text(URL.to_owned()), "POST".to_owned());
     let destination = DestinationSpec {
         name: name("crm"),

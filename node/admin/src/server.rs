@@ -4,6 +4,7 @@
 //! loopback addresses, because tokens would be sent in plain text.
 
 pub(crate) mod access;
+mod connections;
 mod error_pages;
 mod page;
 #[cfg(test)]
@@ -46,8 +47,6 @@ use crate::users::{self, audit, session, sign_on};
 
 /// Number of threads that handle requests.
 const WORKERS: usize = 2;
-/// Maximum number of connections over all workers. A browser opens up to six.
-const MAXIMUM_CONNECTIONS: usize = 512;
 /// Timeout for receiving the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which an idle connection is closed.
@@ -166,11 +165,16 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
                     .wrap(from_fn(access::require_token))
                     .wrap(from_fn(guard::protect))
                     .wrap(from_fn(language::translate))
+                    .wrap(from_fn(connections::shed))
             };
+            let limit = connections::Limit::new();
             let server = HttpServer::new(factory)
                 .workers(WORKERS)
-                .max_connections(MAXIMUM_CONNECTIONS.div_ceil(WORKERS))
-                .on_connect(tls::note_user)
+                .max_connections(limit.0.div_ceil(WORKERS))
+                .on_connect(move |connection, data| {
+                    data.insert(limit.clone());
+                    tls::note_user(connection, data);
+                })
                 .client_request_timeout(HEAD_TIMEOUT)
                 .client_disconnect_timeout(Duration::from_secs(1))
                 .keep_alive(KeepAlive::Timeout(KEEP_ALIVE))
@@ -210,6 +214,7 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
 pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
     config
         .app_data(site.clone())
+        .app_data(site.context.console.reverse_proxy.clone())
         .app_data(
             web::PathConfig::default()
                 .error_handler(|_, request| Refused::NoSuchPath(request.path().to_owned()).into()),
@@ -274,6 +279,7 @@ pub(crate) fn look(site: &AppState, now: Timestamp) {
         site.looks.show(now, statuses(&site.context, &view, &history, &streams, StatusQuery::default(), now));
     }
     drop(history);
+    site.bus_history.lock().unwrap_or_else(PoisonError::into_inner).sample(&view, now);
     exposure::look(site, &view, now);
 }
 

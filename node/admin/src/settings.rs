@@ -1,9 +1,10 @@
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use causeway_api::loopback::is_loopback;
 use causeway_core::instance::SecretReference;
+use ipnet::IpNet;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpSection {
@@ -41,6 +42,44 @@ pub struct ConsoleSettings {
     pub authority_file: Option<PathBuf>,
     pub prometheus: Option<PrometheusSettings>,
     pub oidc: Option<OidcSettings>,
+    /// HTTP proxy through which the provider of single sign-on is reached.
+    pub oidc_proxy: Option<String>,
+    pub reverse_proxy: ReverseProxy,
+}
+
+/// What stands in front of the node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReverseProxy {
+    /// Scheme and host that users type, as browsers write them in `Origin`.
+    pub(crate) origin: Option<String>,
+    /// Empty, or a path without a slash at its end.
+    pub(crate) path: String,
+    /// Senders whose `X-Forwarded-For` counts.
+    pub(crate) trusted: Vec<IpNet>,
+}
+
+impl ReverseProxy {
+    /// Sets the address that users type. False if it is none, or tokens would reach it in clear.
+    pub fn set_url(&mut self, url: &str) -> bool {
+        let Some(uri) = url.parse::<actix_web::http::Uri>().ok().filter(|_| is_private_url(url)) else { return false };
+        let (scheme, host) =
+            (uri.scheme_str().unwrap_or_default(), uri.host().unwrap_or_default().to_ascii_lowercase());
+        let port = uri
+            .port_u16()
+            .filter(|port| *port != if scheme == "https" { 443 } else { 80 })
+            .map(|port| format!(":{port}"));
+        self.origin = Some(format!("{scheme}://{host}{}", port.unwrap_or_default()));
+        uri.path().trim_end_matches('/').clone_into(&mut self.path);
+        true
+    }
+
+    /// Trusts addresses and blocks. False if the list has anything else.
+    pub fn trust(&mut self, list: &str) -> bool {
+        let block = |text: &str| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
+        let all: Option<Vec<_>> =
+            list.split([',', ';', ' ', '，', '；']).filter(|part| !part.is_empty()).map(block).collect();
+        all.map(|all| self.trusted = all).is_some()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

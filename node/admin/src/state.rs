@@ -2,6 +2,7 @@
 //!
 //! Tests implement [`Cluster`] with the state machine alone.
 
+pub(crate) mod bus_history;
 pub mod committers;
 pub(crate) mod event_nonces;
 pub(crate) mod exposures;
@@ -11,6 +12,7 @@ pub(crate) mod nonces;
 pub(crate) mod shared_status;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
@@ -193,6 +195,9 @@ pub(super) struct AppState {
     /// Limits the number of large requests that are read before their senders are known.
     pub(super) large_bodies: tokio::sync::Semaphore,
     pub(super) history: Mutex<History>,
+    pub(super) bus_history: Mutex<bus_history::BusHistory>,
+    /// True once all running nodes have reached this process.
+    pub(super) was_reached: AtomicBool,
     pub(super) exposures: Mutex<Exposures>,
     /// Snapshots for clients of `/v1/watch`.
     pub(super) looks: Arc<Snapshots>,
@@ -218,6 +223,8 @@ impl AppState {
             event_nonces: Mutex::default(),
             large_bodies: tokio::sync::Semaphore::new(MAXIMUM_LARGE_BODIES),
             history: Mutex::default(),
+            bus_history: Mutex::default(),
+            was_reached: AtomicBool::default(),
             exposures: Mutex::default(),
 
             looks: Arc::default(),
@@ -225,6 +232,11 @@ impl AppState {
             sign_ons: tokio::sync::Semaphore::new(MAXIMUM_SIGN_ONS),
             replays: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// The committed state with the buses of a user.
+    pub(super) fn bus_view(&self, who: &Identity) -> Arc<State> {
+        who.bus_view(self.context.cluster.view())
     }
 
     pub(super) fn credentials(&self, request: &HttpRequest) -> Option<Credentials> {

@@ -226,6 +226,8 @@ impl Fixture {
             nodes: Arc::new(NodeBoard::new(NodeId(1), Box::new(leader))),
             secrets,
             console: Arc::new(ConsoleSettings {
+                oidc_proxy: None,
+                reverse_proxy: Default::default(),
                 session: Duration::from_secs(60),
                 authority_file: None,
                 prometheus: None,

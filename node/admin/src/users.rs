@@ -12,7 +12,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
-use causeway_api::user::{Assume, IdentityView, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
+use causeway_api::user::{Assume, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -66,8 +66,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 }
 
 async fn who(identity: Identity) -> Answer {
-    let sees_everything = identity.sees_everything();
-    Ok(json(&IdentityView { user: identity.user, role: identity.role, sees_everything }))
+    Ok(json(&identity.shown()))
 }
 
 async fn assume(site: Data<AppState>, identity: Identity, request: HttpRequest, payload: Payload) -> Answer {
@@ -150,7 +149,16 @@ async fn change(
     let user = find(&view, &path)?;
     // A client that does not know of topics must not remove their limit.
     let topics = asked.topics.unwrap_or_else(|| user.spec.topics.clone());
-    let spec = checked(PutUser { topics: Some(topics), ..asked })?;
+    let buses = asked.buses.or_else(|| Some(user.spec.extensions.buses.clone()));
+    let spec = checked(PutUser { topics: Some(topics), buses, ..asked })?;
+    if !user.spec.extensions.buses.is_empty()
+        && spec.extensions.buses.is_empty()
+        && spec.streams.is_empty()
+        && user.spec.streams.is_empty()
+    {
+        let message = "without buses and streams the user would have all streams: name some, or delete the user";
+        return Err(Error::field(ErrorCode::InvalidRequest, "buses", message));
+    }
     if spec.name != user.spec.name {
         return Err(Error::field(ErrorCode::InvalidRequest, "name", "a user keeps the name"));
     }
@@ -164,9 +172,14 @@ async fn change(
 }
 
 fn checked(asked: PutUser) -> Result<UserSpec, Error> {
-    if asked.streams.len() > MAXIMUM_PATTERNS {
+    let names = [("streams", asked.streams.len()), ("buses", asked.buses.as_ref().map_or(0, Vec::len))];
+    if let Some((field, _)) = names.into_iter().find(|(_, count)| *count > MAXIMUM_PATTERNS) {
         let message = format!("a user has at most {MAXIMUM_PATTERNS} name patterns; write a * into some");
-        return Err(Error::field(ErrorCode::InvalidRequest, "streams", message));
+        return Err(Error::field(ErrorCode::InvalidRequest, field, message));
+    }
+    if names.iter().all(|(_, count)| *count > 0) && asked.topics.as_ref().is_none_or(Vec::is_empty) {
+        let message = "a user with buses and streams could copy the buses of others: name the topics of the user";
+        return Err(Error::field(ErrorCode::InvalidRequest, "topics", message));
     }
     if asked.topics.as_ref().is_some_and(|topics| topics.len() > MAXIMUM_PATTERNS) {
         let message = format!("a user has at most {MAXIMUM_PATTERNS} patterns for topics; write a * into some");

@@ -152,6 +152,12 @@ pub struct ReaderStatus {
     /// The instance at which it reads, which follows a link; none if it reads no RocketMQ topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<Name>,
+    /// The event that it retries while it is blocked. A decision takes it as `stop`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retrying: Option<StopView>,
+    /// Dead letters that were neither sent again nor discarded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open_dead_letters: u64,
 }
 
 /// The events at which a target or source has stopped.
@@ -195,6 +201,39 @@ pub struct AllowList {
     /// The value for `If-Match`; ignored in a request.
     #[serde(default)]
     pub version: u64,
+}
+
+/// The body of `POST /v1/targets:test`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TestTarget {
+    /// `BUS/RULE/ID`, or the name of an event stream.
+    pub target: String,
+}
+
+/// What the node that answers has found. No event was sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TargetTest {
+    /// True if nothing failed.
+    pub passed: bool,
+    /// What was observed, or the reason of the failure.
+    pub finding: String,
+}
+
+/// Ten seconds of the targets of a bus, or of an event stream.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BusHistoryPoint {
+    /// Their end.
+    pub at: Timestamp,
+    /// Deliveries a second.
+    pub delivered_events_per_second: Option<f64>,
+    /// Events a second that became dead letters, were dropped or were missing.
+    pub failed_events_per_second: Option<f64>,
+    /// Lag of the target that is furthest behind.
+    pub lag_events: Option<u64>,
 }
 
 #[cfg(test)]

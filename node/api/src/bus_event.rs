@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct PutEventsAnswer {
     /// Number of events that are stored.
     pub stored: usize,
+    /// Up to 20 reasons why receivers of CloudEvents may refuse some of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Query of `GET /v1/buses/NAME/events`.
@@ -58,6 +61,9 @@ pub struct EventView {
     pub event: Option<String>,
     /// What each rule of the bus did with it. Only when an `id` was asked for.
     pub rules: Vec<RuleTrace>,
+    /// Reasons why receivers of CloudEvents may refuse it. Only when an `id` was asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What a rule did with an event.

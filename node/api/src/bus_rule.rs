@@ -338,4 +338,10 @@ pub struct TargetParameter {
     pub is_per_event: bool,
     /// True if a connection can hold it.
     pub is_shared: bool,
+    /// True if the target or its connection must have it.
+    #[serde(default)]
+    pub is_required: bool,
+    /// The values that it takes; empty for any.
+    #[serde(default)]
+    pub choices: Vec<String>,
 }

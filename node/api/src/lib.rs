@@ -21,6 +21,7 @@ pub mod bus_rule;
 pub mod bus_source;
 pub mod change;
 pub mod clients;
+pub mod dead_letter;
 pub mod drift;
 pub mod drill;
 pub mod error;

@@ -110,6 +110,12 @@ pub struct Overview {
     pub flows: Vec<Flow>,
     /// Number of targets and sources of buses in each state.
     pub readers: BTreeMap<RunState, usize>,
+    /// Their dead letters that were neither sent again nor discarded.
+    #[serde(default)]
+    pub open_dead_letters: u64,
+    /// Number of them that have dropped or missed events within the last hour.
+    #[serde(default)]
+    pub losing_readers: usize,
     /// Links, by name.
     pub links: Vec<LinkView>,
     /// Number of streams that the query selects.

@@ -22,11 +22,21 @@ pub struct PutUser {
     /// user, and those of before of a changed one; `[]` for all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<TopicPattern>>,
+    /// Names of the buses, event streams, connections, destinations and secrets that the user owns. With any, the user
+    /// has only the `streams` that are listed. Left out: those of before; `[]` for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub buses: Option<Vec<NamePattern>>,
 }
 
 impl From<PutUser> for UserSpec {
-    fn from(PutUser { name, role, streams, topics }: PutUser) -> Self {
-        Self { name, role, streams, topics: topics.unwrap_or_default(), extensions: Default::default() }
+    fn from(PutUser { name, role, streams, topics, buses }: PutUser) -> Self {
+        Self {
+            name,
+            role,
+            streams,
+            topics: topics.unwrap_or_default(),
+            extensions: UserSpecExtensions { buses: buses.unwrap_or_default() },
+        }
     }
 }
 
@@ -43,6 +53,9 @@ pub struct UserView {
     /// With which topics; all when left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<TopicPattern>,
+    /// Names of the buses that the user owns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buses: Vec<NamePattern>,
     /// True if the user has a token.
     pub has_token: bool,
     /// The user's access keys; their secrets are never shown again.
@@ -67,13 +80,14 @@ impl UserView {
     /// A user, without secrets.
     #[must_use]
     pub fn new(user: &User) -> Self {
-        let UserSpec { name, role, streams, topics, extensions: UserSpecExtensions {} } = user.spec.clone();
+        let UserSpec { name, role, streams, topics, extensions: UserSpecExtensions { buses } } = user.spec.clone();
         let keys = user.access_keys.iter();
         Self {
             name,
             role,
             streams,
             topics,
+            buses,
             has_token: user.token.is_some(),
             access_keys: keys.map(|(id, key)| AccessKeyView { id: id.clone(), created_at: key.created_at }).collect(),
             version: user.version,
@@ -110,6 +124,12 @@ pub struct IdentityView {
     pub role: Role,
     /// True if it is about everything, or about some streams or topics only.
     pub sees_everything: bool,
+    /// Names of the buses that a limited user owns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buses: Vec<NamePattern>,
+    /// True if the user has nothing but those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_only_buses: bool,
 }
 
 /// Temporary credentials for oneself, or for a program that is to have no more than this.

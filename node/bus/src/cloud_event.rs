@@ -16,12 +16,16 @@ use causeway_rocketmq::wire::properties;
 use causeway_rules::event::rfc3339;
 use causeway_runtime::readers::cause::one_line;
 use causeway_targets::Event;
-use causeway_targets::event::{HOPS, PARTITION_KEY, REPLAY, for_each_member, string};
+use causeway_targets::event::{HOPS, PARTITION_KEY, REPLAY, for_each_member, is_json_type, string};
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 use crate::Account;
 use crate::topics::{Message, hash};
+
+mod warnings;
+
+pub use self::warnings::warnings;
 
 /// Maximum size of an event that is put, in bytes. EventBridge takes 256 KB.
 pub const MAXIMUM_EVENT_BYTES: usize = 1 << 20;
@@ -121,7 +125,7 @@ pub fn batch(text: &str) -> Result<Vec<&str>, String> {
     Ok(events.into_iter().map(RawValue::get).collect())
 }
 
-/// Splits the JSON of an event. Members without a value are left out.
+/// Splits the JSON of an event. An attribute that is null is left out, and data that is null stays.
 ///
 /// # Errors
 /// It is no JSON object, or it is too large.
@@ -133,9 +137,14 @@ pub fn members(text: &str) -> Result<Members<'_>, Rejected> {
 }
 
 fn split(text: &str) -> Result<Members<'_>, Rejected> {
-    let mut members = Vec::with_capacity(12);
-    for_each_member(text, |name, value| members.extend((value != "null").then(|| (name, value.into()))))
-        .map_err(|error| rejected("EventInvalid", format!("an event is a JSON object: {error}")))?;
+    let mut members: Members<'_> = Vec::with_capacity(12);
+    for_each_member(text, |name, value| {
+        members.extend((value != "null" || name == "data").then(|| (name, value.into())))
+    })
+    .map_err(|error| rejected("EventInvalid", format!("an event is a JSON object: {error}")))?;
+    if members.iter().filter(|(name, _)| name == "data" || name == "data_base64").count() > 1 {
+        members.retain(|(_, value)| value != "null");
+    }
     Ok(members)
 }
 
@@ -149,18 +158,24 @@ pub fn text_of<'m>(members: &'m Members<'_>, name: &str) -> Option<Cow<'m, str>>
     members.iter().rev().find(|(known, _)| known == name).and_then(|(_, value)| string(value))
 }
 
-/// The member for data that came as bytes: JSON or text if its media type says so and it is, else base64.
+/// The member for data that came as bytes: JSON or text if its media type says so and it is, else base64. Without a
+/// type, only objects and arrays count as JSON.
 #[must_use]
 pub fn data_member(content_type: Option<&str>, bytes: &[u8]) -> (Cow<'static, str>, Cow<'static, str>) {
-    let media = content_type.unwrap_or("application/json").split(';').next().unwrap_or_default().trim();
-    let media = media.to_ascii_lowercase();
-    let is_json = media.ends_with("/json") || media.ends_with("+json");
-    let is_text = is_json || media.starts_with("text/") || media.ends_with("xml") || media.ends_with("urlencoded");
-    match str::from_utf8(bytes).map(|text| text.trim_start_matches('\u{feff}')) {
-        Ok(text) if is_json && serde_json::from_str::<IgnoredAny>(text).is_ok() => {
-            ("data".into(), text.trim().to_owned().into())
-        }
-        Ok(text) if is_text => ("data".into(), quoted(text).into()),
+    let kind = content_type.unwrap_or_default().to_ascii_lowercase();
+    let media = kind.split(';').next().unwrap_or_default().trim();
+    let is_text =
+        !is_json_type(media) && (media.starts_with("text/") || media.ends_with("xml") || media.ends_with("urlencoded"));
+    let charset = kind.split_once("charset=").map_or("utf-8", |(_, name)| name.trim_start_matches('"'));
+    let is_utf8 = charset.starts_with("utf-8")
+        || charset.starts_with("utf8")
+        || (bytes.is_ascii() && !charset.starts_with("utf"));
+    let text = str::from_utf8(bytes).ok();
+    let json = text.map(|text| text.trim_start_matches('\u{feff}').trim_ascii());
+    let json = json.filter(|json| content_type.map_or_else(|| json.starts_with(['{', '[']), is_json_type));
+    match (json, text) {
+        (Some(json), _) if serde_json::from_str::<IgnoredAny>(json).is_ok() => ("data".into(), json.to_owned().into()),
+        (_, Some(text)) if is_text && is_utf8 => ("data".into(), quoted(text).into()),
         _ => ("data_base64".into(), format!("\"{}\"", STANDARD.encode(bytes)).into()),
     }
 }
@@ -180,7 +195,13 @@ impl NewEvent {
             members.push(data);
         }
         let event = Self::write(&members, stamp);
-        if event.text.len() > MAXIMUM_EVENT_BYTES + stamp.members.len() + 256 { Err(too_large()) } else { Ok(event) }
+        // Bytes count with their own length, which base64 adds a third to.
+        let encoded = members.iter().find(|(name, _)| name == "data_base64").map_or(0, |(_, text)| text.len());
+        if event.text.len() - encoded / 4 > MAXIMUM_EVENT_BYTES + stamp.members.len() + 256 {
+            Err(too_large())
+        } else {
+            Ok(event)
+        }
     }
 
     /// An event that a source makes, or that is checked already.
@@ -193,7 +214,8 @@ impl NewEvent {
             push(name, value);
         }
         for (name, value) in [("specversion", "\"1.0\""), ("datacontenttype", JSON_TYPE), ("time", &stamp.now)] {
-            if !members.iter().any(|(known, _)| known == name) {
+            if !members.iter().any(|(known, _)| known == name || (name == "datacontenttype" && known == "data_base64"))
+            {
                 push(name, value);
             }
         }
@@ -359,7 +381,7 @@ mod tests {
             (event["data"].clone(), event["data_base64"].clone())
         };
         assert_eq!(data("application/json; charset=utf-8", br#"{"x":"1"}"#), (json!({ "x": "1" }), Value::Null));
-        assert_eq!(data("application/json", b"{broken"), (json!("{broken"), Value::Null));
+        assert_eq!(data("application/json", b"{broken"), (Value::Null, json!("e2Jyb2tlbg==")));
         assert_eq!(data("text/plain", "订单".as_bytes()), (json!("订单"), Value::Null));
         assert_eq!(data("image/png", b"{}"), (Value::Null, json!("e30=")));
         assert_eq!(data("text/plain", b"\xff"), (Value::Null, json!("/w==")));

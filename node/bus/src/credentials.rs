@@ -15,7 +15,7 @@ pub(crate) const PART_PREFIX: char = '#';
 
 /// A name that contains one of these, without its separators, is that of a credential.
 const STEMS: &str = "authorization,authentication,cookie,token,secret,password,passwd,credential,signature,apikey,\
-                     accesskey,appkey,appcode,authkey,privatekey,sessionid";
+                     accesskey,appkey,appcode,authkey,keystorekey,privatekey,sessionid";
 /// So is a name that ends with one of these words.
 const LAST_WORDS: &str = "auth,jwt,key,pass,pwd,session,sig,sign";
 /// Keys that only tell messages apart.
@@ -312,7 +312,8 @@ mod tests {
     #[test]
     fn credentials_are_known_by_their_names_in_any_case() {
         let secret = "Authorization PROXY-AUTHORIZATION cookie X-API-Key x_api_key ApiKey X-Auth-Token Private-Token \
-                      X-Amz-Security-Token Ocp-Apim-Subscription-Key x-auth X-Hub-Signature-256 access_token key sig";
+                      X-Amz-Security-Token Ocp-Apim-Subscription-Key x-auth X-Hub-Signature-256 access_token key sig \
+                      SslKeystoreKey";
         assert_eq!(secret.split(' ').find(|name| !is_credential(name)), None);
         let plain = "Content-Type x-city Idempotency-Key x-author x-design keyboard traceparent";
         assert_eq!(plain.split(' ').find(|name| is_credential(name)), None);

@@ -4,7 +4,6 @@
 //! one batch at a time, which keeps its order.
 
 mod attempts;
-mod pacing;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -26,16 +25,15 @@ use causeway_runtime::readers::feed::Page;
 use causeway_runtime::readers::queue::{self, Part, QueueReader};
 use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
 use causeway_runtime::readers::topic::follow;
-use causeway_targets::{Event, Target};
+use causeway_targets::Event;
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, unfold};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use tokio::sync::Semaphore;
-use zeroize::Zeroizing;
 
-use self::pacing::Pacer;
 use crate::cloud_event::NewEvent;
-use crate::open::{self, Opened};
+use crate::open;
+use crate::sender::Sender;
 use crate::trace::Recorder;
 use crate::writer::Writer;
 
@@ -55,11 +53,8 @@ pub(crate) struct Delivery<'r> {
     pub(crate) writer: Arc<Writer>,
     spec: &'r TargetSpec,
     pattern: Pattern,
-    target: Box<dyn Target>,
-    /// Never shown, even if the target repeats them in an answer.
-    secrets: Vec<Zeroizing<String>>,
+    sender: Sender,
     requests: Semaphore,
-    pacer: Pacer,
     /// None if deliveries are not recorded.
     recorder: Option<Recorder>,
 }
@@ -100,6 +95,17 @@ struct Pending {
     retries: u32,
 }
 
+impl Pending {
+    fn id(&self) -> Option<String> {
+        self.event.as_ref().ok().map(|event| event.id().to_owned())
+    }
+
+    /// The queue and offset that records of its deliveries name.
+    fn place(&self, lane: &Lane) -> (String, i64) {
+        self.original.clone().unwrap_or_else(|| (lane.queue.clone(), self.offset))
+    }
+}
+
 /// One queue of the bus, or its part in a replay.
 struct Lane {
     name: String,
@@ -124,7 +130,7 @@ impl<'r> Delivery<'r> {
         spec: &'r TargetSpec,
     ) -> Result<Self, Ended> {
         let mut waits = waits();
-        let (pattern, Opened { target, secrets }) = loop {
+        let (pattern, opened) = loop {
             let pattern = Pattern::compile_for_bus(pattern)
                 .map_err(|_| RequestError::new(ErrorCode::InvalidFilter, "this build cannot read the rule's pattern"));
             match pattern.and_then(|pattern| Ok((pattern, open::for_run(&writer, &run.id)?))) {
@@ -134,13 +140,13 @@ impl<'r> Delivery<'r> {
         };
         run.clear(WHOLE);
         let requests = Semaphore::new(usize::try_from(spec.concurrency.max(1)).unwrap_or(1));
-        let pacer = Pacer::new(target.interval(), spec.events_per_second);
-        Ok(Self { run, writer, spec, pattern, target, secrets, requests, pacer, recorder: None })
+        let sender = Sender::new(opened, spec.events_per_second);
+        Ok(Self { run, writer, spec, pattern, sender, requests, recorder: None })
     }
 
     /// Records the attempts, if the bus asks for that.
     pub(crate) fn recording(self, bus: &Arc<BusSpec>, rule: &Name) -> Self {
-        let place = open::hide_secrets(&self.secrets, &self.target.place());
+        let place = self.sender.place();
         Self { recorder: bus.traces.then(|| Recorder::new(bus, rule, &self.spec.id, place)), ..self }
     }
 
@@ -189,8 +195,8 @@ impl<'r> Delivery<'r> {
     async fn watch_secrets(&self) {
         loop {
             tokio::time::sleep(SECRET_INTERVAL).await;
-            if !self.secrets.is_empty()
-                && open::for_run(&self.writer, &self.run.id).is_ok_and(|now| now.secrets != self.secrets)
+            if !self.sender.opened.secrets.is_empty()
+                && open::for_run(&self.writer, &self.run.id).is_ok_and(|now| now.secrets != self.sender.opened.secrets)
             {
                 self.run.end.stop();
             }
@@ -280,7 +286,7 @@ impl<'r> Delivery<'r> {
 
     /// Takes entries up to the size of a batch. A gap is a batch of its own.
     fn take_batch(&self, waiting: &mut VecDeque<Entry>) -> Vec<Entry> {
-        let size = self.target.batch_size().min(self.pacer.batch_size());
+        let size = self.sender.opened.batch_size;
         let (mut batch, mut events) = (Vec::new(), 0);
         while let Some(entry) = waiting.pop_front_if(|entry| match entry.content {
             Content::Filtered(_) => true,

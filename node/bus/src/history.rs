@@ -43,6 +43,7 @@ pub(crate) fn view_of(event: &Event, queue: String, record: &Record) -> EventVie
         offset: record.queue_offset,
         event: None,
         rules: Vec::new(),
+        warnings: Vec::new(),
     }
 }
 
@@ -54,10 +55,12 @@ struct Cursor {
 }
 
 /// Reads `broker-a/0=12,broker-a/1=7`.
-fn parse_next(text: &str) -> Option<Offsets> {
+pub(crate) fn parse_next(text: &str) -> Result<Offsets, RequestError> {
     let offset =
         |part: &str| part.rsplit_once('=').and_then(|(queue, offset)| Some((queue.to_owned(), offset.parse().ok()?)));
-    text.split(',').map(offset).collect()
+    let offsets: Option<Offsets> = text.split(',').map(offset).collect();
+    offsets
+        .ok_or_else(|| RequestError::new(ErrorCode::InvalidRequest, "this is not the next page of an earlier answer"))
 }
 
 impl Buses {
@@ -93,9 +96,7 @@ impl Buses {
     ) -> Result<List<EventView>, RequestError> {
         let bus = &self.at_primary(bus);
         let starts = match &query.after {
-            Some(text) => parse_next(text).ok_or_else(|| {
-                RequestError::new(ErrorCode::InvalidRequest, "this is not the next page of an earlier answer")
-            })?,
+            Some(text) => parse_next(text)?,
             None => {
                 let usual = Timestamp(query.until.unwrap_or_else(clock::now).0.saturating_sub(USUAL_SPAN));
                 self.topics.offsets(&bus.topic, Some(query.from.unwrap_or(usual))).await?

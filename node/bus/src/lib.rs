@@ -9,14 +9,17 @@
 //! committed after its events are delivered. `causeway_runtime::readers` reads the topics and keeps the positions.
 //!
 //! Reading order: [`cloud_event`] (what is stored), `writer` and [`topics`] (writing), `work` (what a run does),
-//! `delivery` (a target), [`source`], [`trace`], [`settings`] (requests to objects).
+//! `delivery` (a target), [`source`], [`trace`], [`dead_letters`], [`settings`] (requests to objects).
 
 pub mod cloud_event;
 pub mod credentials;
+pub mod dead_letters;
 mod delivery;
 pub mod history;
 mod open;
+mod pacing;
 mod rocketmq_target;
+mod sender;
 pub mod settings;
 pub mod source;
 pub mod status;

@@ -2,18 +2,20 @@
 //!
 //! The API checks a target by creating it, so a target that was accepted can be run.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use causeway_api::bus::TargetTest;
 use causeway_core::bus::{Catalog, ObjectId, Parameter, ReaderId, Setting, TargetSpec};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
 use causeway_replication::request_error::RequestError;
-use causeway_targets::Target;
 use causeway_targets::guard::Guard;
 use causeway_targets::kinds::{Driver, Kind};
 use causeway_targets::parameters::{Fault, Parameters, Value};
+use causeway_targets::settings::Limits;
+use causeway_targets::{Outcome, Target};
 use zeroize::Zeroizing;
 
 use crate::credentials::{PART_PREFIX, Texts};
@@ -25,6 +27,10 @@ const SHORTEST_PIECE: usize = 4;
 
 pub(crate) struct Opened {
     pub(crate) target: Box<dyn Target>,
+    /// Maximum number of events in one attempt.
+    pub(crate) batch_size: usize,
+    /// Timeout for one attempt, with connecting.
+    pub(crate) timeout: Duration,
     /// The secrets that it uses.
     pub(crate) secrets: Vec<Zeroizing<String>>,
 }
@@ -97,7 +103,7 @@ impl<'a> Revealed<'a> {
                 self.secrets.extend(pieces.map(|piece| (known.name.clone(), piece.to_owned().into())));
                 Some(secret.to_string())
             });
-            let value = value.or_else(|| template.as_deref().map(inline_variables)).map(Zeroizing::new);
+            let value = value.map(Zeroizing::new);
             self.values.push(Value { name: known.name, form: form.clone(), value, template });
         }
     }
@@ -175,15 +181,45 @@ pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec)
         },
         _ => {}
     }
-    let opened = match kind.driver {
-        Driver::Here { open, .. } => revealed.read(open),
-        Driver::Rocketmq => {
-            revealed.read(|parameters| rocketmq_target::open_topic(writer, spec.topic.as_ref()?, parameters))
+    if matches!(kind.driver, Driver::NotBuilt) {
+        return Err(vec![not_built(kind.name)]);
+    }
+    let (opened, secrets) = revealed.read(|parameters| {
+        let limits = Limits::read(parameters);
+        let seconds = limits.as_ref().and_then(|limits| limits.timeout_seconds.as_ref());
+        parameters.timeout = seconds.map_or(parameters.timeout, |seconds| Duration::from_secs(seconds.0.into()));
+        parameters.keyed_by_source = spec.extensions.keyed_by_source;
+        let target = match kind.driver {
+            Driver::Here { open, .. } => open(parameters)?,
+            Driver::Rocketmq => rocketmq_target::open_topic(writer, spec.topic.as_ref()?, parameters)?,
+            Driver::Bus => rocketmq_target::open_bus(writer, bus?, parameters),
+            Driver::NotBuilt => return None,
+        };
+        let batch_size =
+            limits?.batch_size.filter(|_| target.batch_size() > 1).map_or(target.batch_size(), |size| size.0.into());
+        Some(Opened { target, batch_size, timeout: parameters.timeout, secrets: Vec::new() })
+    })?;
+    Ok(Opened { secrets, ..opened })
+}
+
+impl Buses {
+    /// Tries the settings of a target from this node, and sends no event.
+    pub async fn test(self: &Arc<Self>, spec: &TargetSpec, timeout: Duration) -> TargetTest {
+        let opened = target(&Writer::new(self, None, Default::default()), &self.view().catalog, spec);
+        let Opened { target, secrets, .. } = match opened {
+            Ok(opened) => opened,
+            Err(faults) => return TargetTest { passed: false, finding: first_fault(faults).why },
+        };
+        let result = tokio::time::timeout(timeout, target.test()).await.unwrap_or_else(|_| Err(no_answer(timeout)));
+        TargetTest {
+            passed: result.is_ok(),
+            finding: hide_secrets(&secrets, result.as_deref().unwrap_or_else(Outcome::text)),
         }
-        Driver::Bus => revealed.read(|parameters| Some(rocketmq_target::open_bus(writer, bus?, parameters))),
-        Driver::NotBuilt => Err(vec![not_built(kind.name)]),
-    };
-    opened.map(|(target, secrets)| Opened { target, secrets })
+    }
+}
+
+pub(crate) fn no_answer(timeout: Duration) -> Outcome {
+    Outcome::again(format_args!("no answer within {} s", timeout.as_secs()))
 }
 
 /// Takes the settings from the current state: a new sealing key changes them without a restart.
@@ -210,28 +246,5 @@ pub(crate) fn first_fault(faults: Vec<Fault>) -> RequestError {
         Some(Fault { code, parameter, message }) if parameter.is_empty() => RequestError::new(code, message),
         Some(Fault { code, parameter, message }) => RequestError::new(code, format!("{parameter}: {message}")),
         None => RequestError::new(ErrorCode::InvalidRequest, "its settings are incomplete"),
-    }
-}
-
-/// Variables of a template that has none: each placeholder with a path, such as `${$.data.id}`, is its own variable.
-fn inline_variables(template: &str) -> String {
-    let placeholders = template.split("${").skip(1).filter_map(|rest| rest.split_once('}')).map(|(inside, _)| inside);
-    let names = placeholders.map(|inside| inside.split_once(":-").map_or(inside, |(name, _)| name));
-    let paths = names.map(|name| match name.strip_suffix(')').and_then(|call| call.split_once('(')) {
-        Some((_, argument)) if !name.starts_with('$') => argument.trim(),
-        _ => name,
-    });
-    let variables: BTreeMap<&str, &str> = paths.filter(|path| path.starts_with('$')).map(|path| (path, path)).collect();
-    serde_json::to_string(&variables).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn placeholders_with_paths_need_no_variables() {
-        let variables = inline_variables("${$.id} ${$.a:-none} ${htmlEscape($.b)} ${name} ${$.id} ${$.open");
-        assert_eq!(variables, r#"{"$.a":"$.a","$.b":"$.b","$.id":"$.id"}"#);
     }
 }

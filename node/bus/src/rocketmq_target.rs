@@ -5,15 +5,18 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use causeway_core::bus::BusSpec;
 use causeway_core::topic::Endpoint;
-use causeway_rocketmq::UNIQUE_KEY;
+use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::properties;
+use causeway_rocketmq::{Error, UNIQUE_KEY};
 use causeway_rules::transform::{Change, Expression, Limits, OutgoingField, Specification, Transform};
+use causeway_targets::event::ROCKETMQ_TYPE;
 use causeway_targets::parameters::Parameters;
 use causeway_targets::{Event, Outcome, Target, prepare};
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use sha2::{Digest as _, Sha256};
 
+use crate::Buses;
 use crate::cloud_event::{NewEvent, index_key, next_hop};
 use crate::topics::{Message, NotWritten, Written, hash};
 use crate::writer::Writer;
@@ -34,6 +37,7 @@ struct TopicTarget {
     body: Expression,
     /// Everything but the body.
     transform: Transform,
+    keyed_by_source: bool,
 }
 
 pub(crate) fn open_topic(
@@ -50,9 +54,13 @@ pub(crate) fn open_topic(
         sharding_key: parameters.specification("sharding_key"),
     };
     match Transform::parse(&specification, LIMITS) {
-        Ok(transform) => {
-            Some(Box::new(TopicTarget { writer: Arc::clone(writer), topic: topic.clone(), body, transform }))
-        }
+        Ok(transform) => Some(Box::new(TopicTarget {
+            writer: Arc::clone(writer),
+            topic: topic.clone(),
+            body,
+            transform,
+            keyed_by_source: parameters.keyed_by_source,
+        })),
         Err(faults) => {
             for fault in faults {
                 let name = match fault.field {
@@ -75,7 +83,7 @@ impl TopicTarget {
             |name: &str, value: &str| properties::append(name, value.as_bytes(), &mut own).unwrap_or_default();
         let user = outgoing.properties.unwrap_or_default();
         if !user.iter().any(|(name, _)| name == UNIQUE_KEY) {
-            set(UNIQUE_KEY, &unique_key(event.id()));
+            set(UNIQUE_KEY, &unique_key(event, self.keyed_by_source));
         }
         user.iter()
             .filter(|(name, _)| name != HOPS_PROPERTY && name != ID_PROPERTY)
@@ -103,14 +111,22 @@ impl TopicTarget {
 
 /// The id that RocketMQ's consumers see: the same for each delivery of an event, and that of the original message if
 /// the event was one.
-fn unique_key(id: &str) -> String {
-    if id.len() >= 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+fn unique_key(event: &Event, keyed_by_source: bool) -> String {
+    let id = event.id();
+    let may_be_message = !keyed_by_source || event.attribute("type").as_deref() == Some(ROCKETMQ_TYPE);
+    if may_be_message && id.len() >= 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return id.to_owned();
     }
-    hex::encode_upper(Sha256::digest(id).get(..16).unwrap_or_default())
+    hex::encode_upper(
+        Sha256::digest(if keyed_by_source { event.identity() } else { id.to_owned() }).get(..16).unwrap_or_default(),
+    )
 }
 
 impl Target for TopicTarget {
+    fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>> {
+        test(&self.writer.buses, &self.topic).boxed()
+    }
+
     fn place(&self) -> String {
         format!("{}/{}", self.topic.instance, self.topic.topic)
     }
@@ -143,6 +159,10 @@ pub(crate) fn open_bus(writer: &Arc<Writer>, bus: &Arc<BusSpec>, parameters: &mu
 }
 
 impl Target for BusTarget {
+    fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>> {
+        test(&self.writer.buses, &self.bus.topic).boxed()
+    }
+
     fn place(&self) -> String {
         format!("bus {}", self.bus.name)
     }
@@ -171,4 +191,21 @@ fn outcomes(written: Vec<Written>) -> Vec<Outcome> {
         Err(NotWritten::Failed(error)) => Outcome::Blocked { code: error.code, why: error.why },
     };
     written.into_iter().map(outcome).collect()
+}
+
+async fn test(buses: &Buses, topic: &Endpoint) -> Result<&'static str, Outcome> {
+    let Endpoint { instance, topic } = &buses.view().primary_of(topic);
+    let blocked = |error: RequestError| Outcome::Blocked { code: error.code, why: error.why };
+    let client = buses.topics.client(instance).await.map_err(blocked)?;
+    let failed = |error| blocked(buses.topics.failed(instance, &error));
+    let queues = match client.refresh_route(topic).await {
+        Err(Error::TopicMissing { .. }) => {
+            // Name servers say the same when all brokers are down.
+            client.topic_settings(topic).await.map_err(failed)?;
+            return Ok("the brokers answer; the first event creates the topic");
+        }
+        route => route.map_err(failed)?.write_queues(),
+    };
+    try_join_all(queues.iter().map(|queue| client.maximum_offset(queue))).await.map_err(failed)?;
+    Ok("the brokers of the topic answer; the right to write is not confirmed")
 }

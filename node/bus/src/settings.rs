@@ -12,7 +12,9 @@ use std::sync::Arc;
 use causeway_api::SecretInput;
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutSecret};
-use causeway_core::bus::{BusSpec, BusSpecExtensions, ConnectionSpec, DestinationSpec, ObjectId, SecretSpec, Setting};
+use causeway_core::bus::{
+    BusSpec, BusSpecExtensions, ConnectionSpec, DestinationSpec, ObjectId, Parameter, SecretSpec, Setting,
+};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
@@ -22,7 +24,8 @@ use causeway_replication::namespace;
 use causeway_replication::topic_name::{self, Access};
 use causeway_rocketmq::AllowRule;
 use causeway_runtime::secrets::parse_reference;
-use causeway_targets::kinds::{Driver, KINDS, Kind, Known, METHODS, Use};
+use causeway_targets::kinds::{Driver, KINDS, Kind, Known, Use};
+use causeway_targets::settings::{FromParameter as _, HttpMethod};
 
 use crate::Buses;
 use crate::credentials::masked_url;
@@ -71,6 +74,13 @@ impl<'a> Checker<'a> {
             if !self.faults.iter().take(before).any(|known| known.parameter == field) {
                 self.add(code, &field, message);
             }
+        }
+    }
+
+    /// Refuses a setting that not all nodes may know.
+    fn expect_since(&mut self, field: &str, version: u16) {
+        if self.view.cluster_version < version {
+            self.add(ErrorCode::NodeTooOld, field, "nodes of the previous release do not know it: upgrade all nodes, then run `causeway cluster finish-upgrade`");
         }
     }
 
@@ -185,11 +195,22 @@ impl<'a> Checker<'a> {
         }
         let kept = before.map(|before| before.parameters.as_slice()).unwrap_or_default();
         let parameters = self.parameters("parameters", kind, &request.parameters, kept);
-        // An HTTP target has its own address.
-        if let Some(before) =
-            before.filter(|_| kind.name != "http" && !self.is_same_place(kind, &request.parameters, kept))
-        {
+        // An HTTP target has its own address, so only a proxy can redirect it.
+        let can_redirect = kind.name != "http" || has_proxy(&parameters);
+        if let Some(before) = before.filter(|_| can_redirect && !self.is_same_place(kind, &request.parameters, kept)) {
             self.refuse_move("parameters", &ObjectId::Connection(before.name.clone()));
+            let destinations = self.view.catalog.destinations.values().map(|stored| &stored.spec);
+            for destination in destinations.filter(|destination| destination.connection.as_ref() == Some(&before.name))
+            {
+                let id = ObjectId::Destination(destination.name.clone());
+                self.refuse_move("parameters", &id);
+                if masked_url(destination.url.to_string()) == Setting::MASK {
+                    self.refuse(
+                        "parameters",
+                        format_args!("{id} would send its secret address there: give it a new connection"),
+                    );
+                }
+            }
         }
         for parameter in parameters.iter().filter(|each| kind.key(&each.key).is_some_and(|known| !known.is_shared)) {
             self.refuse(&format!("parameters.{}", parameter.key), "it belongs to a target, not to a connection");
@@ -225,10 +246,16 @@ impl<'a> Checker<'a> {
         let connection = request.connection.as_ref().and_then(|name| self.name("connection", name));
         let before = name.as_ref().and_then(|name| self.view.catalog.destinations.get(name)).map(|stored| &stored.spec);
         let known = Known { name: "url".to_owned(), usage: Use::Url, is_shared: false };
-        let url = self.setting("url", &known, &request.url, false, before.map(|before| &before.url));
+        let used = connection.as_ref().and_then(|name| self.view.catalog.connections.get(name));
+        let has_new_proxy = before.is_some_and(|before| before.connection != connection)
+            && used.is_some_and(|used| has_proxy(&used.spec.parameters));
+        let kept = before.map(|before| &before.url).filter(|_| !has_new_proxy);
+        let url = self.setting("url", &known, &request.url, false, kept);
         // The query may have a new token.
         let place = |url: &Setting| self.clear(url).and_then(|url| url.split('?').next().map(str::to_owned));
-        if let Some(before) = before.filter(|before| url.as_ref().is_some_and(|url| place(url) != place(&before.url))) {
+        if let Some(before) =
+            before.filter(|before| has_new_proxy || url.as_ref().is_some_and(|url| place(url) != place(&before.url)))
+        {
             self.refuse_move("url", &ObjectId::Destination(before.name.clone()));
         }
         let method = request.method.clone();
@@ -236,7 +263,8 @@ impl<'a> Checker<'a> {
         url.iter().for_each(|url| revealed.add_constant("url", url));
         revealed.add_constant("method", &Setting::Text(method.clone()));
         connection.iter().for_each(|name| revealed.add_connection("http", name));
-        let read = revealed.read(|parameters| parameters.url("url").zip(parameters.choice("method", METHODS)));
+        let read =
+            revealed.read(|parameters| parameters.url("url").zip(parameters.choice("method", HttpMethod::CHOICES)));
         self.add_below("", read.err().unwrap_or_default());
         self.end(name.zip(url).map(|(name, url)| DestinationSpec {
             name,
@@ -292,6 +320,11 @@ impl<'a> Checker<'a> {
         }
         self.end(Some(kept))
     }
+}
+
+fn has_proxy(parameters: &[Parameter]) -> bool {
+    let http = Kind::named("http");
+    parameters.iter().filter_map(|each| http?.key(&each.key)).any(|known| known.name == "proxy")
 }
 
 /// A topic without the namespace of its instance.

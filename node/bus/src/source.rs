@@ -18,7 +18,7 @@ use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_rules::event::rfc3339;
 use causeway_runtime::readers::run::{Ended, Run, waits};
-use causeway_targets::event::ENCODING_SUFFIX;
+use causeway_targets::event::{ENCODING_SUFFIX, PADDING_SUFFIX};
 use serde::de::IgnoredAny;
 
 use crate::Buses;
@@ -136,7 +136,14 @@ fn write_bytes(out: &mut String, name: &str, bytes: &[u8], format: Option<BodyFo
         may_be && serde_json::from_str::<IgnoredAny>(text).is_ok()
     };
     let _ = match str::from_utf8(bytes).ok().filter(|_| format != Some(BodyFormat::Binary)) {
-        Some(text) if is_json(text) => write!(out, "\"{name}\":{}", text.trim()),
+        Some(text) if is_json(text) => {
+            let (before, rest) = text.split_at(text.len() - text.trim_start().len());
+            let (json, after) = rest.split_at(rest.trim_end().len());
+            if json.len() < text.len() {
+                let _ = write!(out, "\"{name}{PADDING_SUFFIX}\":[{},{}],", quoted(before), quoted(after));
+            }
+            write!(out, "\"{name}\":{json}")
+        }
         Some(text) => write!(out, "\"{name}\":{}", quoted(text)),
         None => write!(out, "\"{name}\":\"{}\",\"{name}{ENCODING_SUFFIX}\":\"base64\"", STANDARD.encode(bytes)),
     };
@@ -200,7 +207,7 @@ mod tests {
             write_bytes(&mut out, "body", bytes, format);
             out
         };
-        assert_eq!(written(b"{\"n\": 1.50}\n", None), r#""body":{"n": 1.50}"#);
+        assert_eq!(written(b"{\"n\": 1.50}\n", None), r#""bodyPadding":["","\n"],"body":{"n": 1.50}"#);
         assert_eq!(written(b"{} }", None), r#""body":"{} }""#);
         assert_eq!(written(b"007", None), r#""body":"007""#);
         assert_eq!(written(b"7", Some(BodyFormat::Json)), r#""body":7"#);

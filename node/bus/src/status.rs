@@ -36,6 +36,8 @@ pub fn target_types() -> Vec<TargetType> {
         is_secret: key.usage == Use::Secret,
         is_per_event: key.usage == Use::PerEvent,
         is_shared,
+        is_required: key.is_required,
+        choices: key.choices.iter().map(ToString::to_string).collect(),
     };
     let shown = |kind: &Kind| TargetType {
         name: kind.name.to_owned(),
@@ -92,6 +94,8 @@ pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> 
         why: problem.map(|problem| problem.why.clone()),
         code: problem.and_then(|problem| ErrorCode::of_number(problem.code)),
         stop: reader.stop.as_ref().map(stop),
+        retrying: reader.extensions.retrying.as_ref().filter(|_| state == RunState::Blocked).map(stop),
+        open_dead_letters: reader.open_dead_letters(),
         node: reader.owner.and_then(|owner| view.nodes.get(&owner)).map(|node| node.name.clone()),
         lag_events: lag.filter(|_| reader.runs()),
         replay_events: reader.replay_left(),
@@ -105,7 +109,8 @@ pub fn of(view: &State, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> 
 #[must_use]
 pub fn without_events(status: ReaderStatus) -> ReaderStatus {
     let why = status.why.as_deref().map(|why| cause(status.code, why));
-    ReaderStatus { why, stop: status.stop.map(|stop| StopView { event: None, ..stop }), ..status }
+    let unnamed = |stop| StopView { event: None, ..stop };
+    ReaderStatus { why, stop: status.stop.map(unnamed), retrying: status.retrying.map(unnamed), ..status }
 }
 
 /// Adds the metrics of all readers. Only the leader calls this, so that a sum over nodes counts everything once.
@@ -129,6 +134,7 @@ pub fn collect(page: &mut dyn Series, view: &State) {
             page.count(&names::BUS_EVENTS, &with(("result", result)), count);
         }
         page.count(&names::BUS_RETRIES, &labels, retries);
+        page.count(&names::BUS_OPEN_DEAD_LETTERS, &labels, status.open_dead_letters);
         status.lag_events.into_iter().for_each(|lag| page.count(&names::BUS_LAG, &labels, lag));
         for (state, word) in [
             (RunState::Starting, "starting"),

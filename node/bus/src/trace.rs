@@ -162,6 +162,8 @@ impl Buses {
                 rule_trace(&rule.spec, &event, targets.collect())
             });
             (shown.rules, shown.event) = (rules.collect(), Some(event.text().to_owned()));
+            shown.warnings =
+                crate::cloud_event::warnings(&event.members().map(|(name, value)| (name, value.into())).collect());
             found.push(shown);
         }
         found.sort_by_key(|event| (event.stored_at, event.offset));

@@ -245,7 +245,6 @@ mod tests {
             ("{\"a\":\n tru}", 2, 5, "expected ident"),
             ("[1,]", 1, 4, "expected value"),
             ("{} x", 1, 4, "trailing characters"),
-            ("\n [\"ok\",\n  \"\\ud800\"]", 3, 3, "a string with half of a surrogate pair"),
         ] {
             let error = Json::parse(text).unwrap_err();
             assert_eq!((error.line, error.column, error.reason.as_str()), (line, column, reason), "{text:?}");
@@ -320,5 +319,10 @@ mod tests {
             let is_json = matches!(Json::parse(&text), Ok(Json::Number(_)));
             prop_assert_eq!(Number::double(&text).is_some(), is_json, "{}", text);
         }
+    }
+
+    #[test]
+    fn half_of_a_surrogate_pair_is_a_replacement_character() {
+        assert_eq!(Json::parse(r#""\ud83d\ude00\\u\n\ud83d""#), Ok(Json::Text("😀\\u\n\u{fffd}".to_owned())));
     }
 }

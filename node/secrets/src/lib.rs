@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use causeway_core::error_code::ErrorCode;
-use causeway_core::file_text::{FileText, decode, stray_characters, without_line_end};
+use causeway_core::file_text::{FileText, decode, is_pem, stray_characters, without_line_end};
 use causeway_core::ids::SealingKeyId;
 use causeway_core::instance::SecretReference;
 use zeroize::Zeroizing;
@@ -282,7 +282,7 @@ fn fit(secret: &str) -> Result<(), Error> {
 
 /// Rejects a secret with characters that nobody sees at its ends, or with unusual ones inside.
 fn expect_visible(place: &str, secret: &str) -> Result<(), Error> {
-    match stray_characters(secret) {
+    match stray_characters(secret).filter(|_| !is_pem(secret)) {
         Some(what) => Err(Error::Stray { place: place.to_owned(), what }),
         None => Ok(()),
     }

@@ -155,6 +155,7 @@ impl Assembly {
             reporter: reporter.clone(),
             board: Arc::clone(&board),
             everywhere: Arc::clone(&everywhere.board),
+            nodes: Arc::clone(&everywhere.nodes),
             rates: Arc::clone(&rates),
             instances: Arc::clone(&instances),
             links: Arc::clone(&links),

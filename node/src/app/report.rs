@@ -54,7 +54,9 @@ impl Reporter {
             authorities_expire_at: expiry.map(|expiry| timestamp(expiry.authorities)),
             tasks: self.tasks.figures(),
         };
-        NodeReport { figures, known: self.known(&status), ..NodeReport::default() }
+        let unreached =
+            self.connected().into_iter().filter(|(_, is_connected)| !is_connected).map(|(node, _)| node).collect();
+        NodeReport { figures, unreached, known: self.known(&status), ..NodeReport::default() }
     }
 
     /// Liveness and lag of all nodes. Only a leader knows them; empty on other nodes.

@@ -1,6 +1,7 @@
 //! Collects all metrics of the node, for HTTP requests and for the OpenTelemetry collector.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use causeway_core::name::Name;
 use causeway_dr::links::board::LinkBoard;
@@ -11,7 +12,7 @@ use causeway_replication::clock;
 use causeway_replication::traces::Tracer;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::status::StatusBoard;
-use causeway_runtime::status::node::NodeReport;
+use causeway_runtime::status::node::{NodeBoard, NodeReport};
 use causeway_runtime::telemetry;
 use causeway_runtime::telemetry::exposition::Page;
 use causeway_runtime::telemetry::{Membership, RateHistory, ScrapeOptions, Series, Sources};
@@ -27,6 +28,7 @@ pub(super) struct Scraper {
     pub(super) reporter: Reporter,
     pub(super) board: Arc<StatusBoard>,
     pub(super) everywhere: Arc<StatusBoard>,
+    pub(super) nodes: Arc<NodeBoard>,
     pub(super) rates: Arc<RateHistory>,
     pub(super) instances: Arc<ClientPool>,
     pub(super) links: Arc<LinkBoard>,
@@ -70,6 +72,7 @@ impl Scraper {
         telemetry::collect(page, &sources, options);
         let (everywhere, links, monitor, now) = (&*self.everywhere, &*self.links, &*self.monitor, sources.now);
         metrics::collect(page, &metrics::Sources { view: &view, node: &figures, everywhere, links, monitor, now });
+        page.count(&telemetry::names::BACKUP_TIMESTAMP, &[], self.nodes.backup_at.load(Ordering::Relaxed));
         if figures.leads {
             causeway_bus::status::collect(page, &view);
         }

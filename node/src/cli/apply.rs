@@ -3,9 +3,11 @@
 //! The whole file is checked before anything is changed, as far as possible. A stream between instances that the file
 //! registers itself can be checked only after they are registered.
 
+mod delete;
 mod links;
 
-use std::collections::BTreeSet;
+pub use self::delete::delete;
+
 use std::io::{IsTerminal as _, stdin};
 
 use causeway_admin::difference::differences;
@@ -17,7 +19,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cli::args::Format;
-use crate::cli::args::apply::{ApplyArguments, DeclaredFile, DeleteArguments};
+use crate::cli::args::apply::{ApplyArguments, ComparedFile};
 use crate::cli::audit::listed;
 use crate::cli::bus::Noun;
 use crate::cli::bus_files::{PresentBuses, masked_settings};
@@ -83,8 +85,24 @@ pub struct Step {
     /// Ids of the targets that a rule loses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     deleted_targets: Vec<Value>,
+    /// True if the object is deleted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    deleted: bool,
     #[serde(skip)]
     body: Value,
+}
+
+#[derive(Serialize)]
+struct Named {
+    kind: Kind,
+    name: String,
+}
+
+/// The differences between a file and the cluster.
+struct Plan {
+    steps: Vec<Step>,
+    /// Objects that stay although the file lacks them.
+    not_in_file: Vec<Named>,
 }
 
 /// Maximum length of a value in the list of differences, in characters.
@@ -102,12 +120,21 @@ impl Step {
         };
         let deleted_targets = targets(&before).into_iter().filter(|id| !targets(&body).contains(id)).collect();
         let version = present.map(|(version, _)| *version);
-        (!changes.is_empty()).then(|| Self { kind, name: name.to_owned(), version, changes, deleted_targets, body })
+        (!changes.is_empty()).then(|| Self {
+            kind,
+            name: name.to_owned(),
+            version,
+            changes,
+            deleted_targets,
+            deleted: false,
+            body,
+        })
     }
 
     fn ask(&self, session: &Session, dry_run: bool) -> Result<Value, Failure> {
         let (path, query) = (self.kind.path(&self.name), query(dry_run));
         let asked = match self.version {
+            _ if self.deleted => session.api.delete(&format!("{path}{query}")),
             Some(version) => session.api.put(&format!("{path}{query}"), version, &self.body),
             None => session.api.post(&format!("{}{query}", self.kind.collection()), Some(&self.body)),
         };
@@ -124,7 +151,13 @@ impl Step {
     }
 
     fn verb(&self) -> &'static str {
-        if self.version.is_some() { "change" } else { "create" }
+        if self.deleted {
+            "delete"
+        } else if self.version.is_some() {
+            "change"
+        } else {
+            "create"
+        }
     }
 }
 
@@ -133,14 +166,15 @@ impl Step {
 /// # Errors
 /// [`Failure`]; earlier changes stay, and are skipped when the file is applied again.
 pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, Failure> {
-    let steps = steps(session, &arguments.declared)?;
-    let unchecked = check(session, &steps)?;
+    let plan = plan(session, &arguments.compared)?;
+    let (steps, unchecked) = (&plan.steps, check(session, &plan.steps)?);
+    delete::check(session, steps)?;
     if steps.is_empty() || arguments.change.dry_run {
-        show(session, &steps, false);
+        show(session, &plan, false);
         return Ok(Exit::Done);
     }
     if session.format != Format::Json {
-        show(session, &steps, false);
+        show(session, &plan, false);
     }
     if !confirmed(
         session,
@@ -149,7 +183,7 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
     )? {
         return Ok(Exit::Failed);
     }
-    for step in &steps {
+    for step in steps {
         if step.kind == Kind::Link
             && unchecked.iter().any(|other| std::ptr::eq(*other, step))
             && let Ok(plan) = step.ask(session, true)
@@ -162,9 +196,9 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
         }
     }
     if session.format == Format::Json {
-        show(session, &steps, true);
+        show(session, &plan, true);
     }
-    let streams = steps.iter().filter(|step| step.kind == Kind::Stream && arguments.wait.wait);
+    let streams = steps.iter().filter(|step| step.kind == Kind::Stream && !step.deleted && arguments.wait.wait);
     for stream in streams {
         let exit = wait(session, &stream.name, Goal::CaughtUp, arguments.wait.timeout_seconds)?;
         if exit != Exit::Done {
@@ -178,14 +212,14 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
 ///
 /// # Errors
 /// [`Failure`].
-pub fn diff(session: &mut Session, file: &DeclaredFile) -> Result<Exit, Failure> {
-    let mut steps = steps(session, file)?;
-    for Step { kind, name, .. } in steps.extract_if(.., |step| step.changes.is_empty()) {
+pub fn diff(session: &mut Session, file: &ComparedFile) -> Result<Exit, Failure> {
+    let mut plan = plan(session, file)?;
+    for Step { kind, name, .. } in plan.steps.extract_if(.., |step| step.changes.is_empty() && !step.deleted) {
         let kind = kind.word();
         session.screen.remark(format!("the credentials of {kind} {name} are not compared: write secret:NAME"));
     }
-    show(session, &steps, false);
-    Ok(if steps.is_empty() { Exit::Done } else { Exit::Failed })
+    show(session, &plan, false);
+    Ok(if plan.steps.is_empty() { Exit::Done } else { Exit::Failed })
 }
 
 /// Writes the state of the cluster as a file for [`apply`].
@@ -206,95 +240,9 @@ pub fn export(session: &mut Session) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Removes the objects in a file: sites, links and streams first, then instances, then networks.
-///
-/// # Errors
-/// [`Failure`].
-pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit, Failure> {
-    let declared = Declaration::read(&arguments.declared.file)?;
-    let mut of_buses = declared.bus_objects();
-    if !of_buses.is_empty() {
-        let present = PresentBuses::read(session)?;
-        of_buses.retain(|(noun, name, _)| present.find(*noun, name).is_some());
-    }
-    let Declaration { networks, instances, links, sites, streams, users, .. } = declared;
-    let present = Present::read(session, !users.is_empty())?;
-    let mut there: BTreeSet<(&str, &str)> = BTreeSet::new();
-    there.extend(present.networks.iter().map(|(_, network)| ("network", network.name.as_str())));
-    there.extend(present.instances.iter().map(|(_, instance)| ("instance", instance.name.as_str())));
-    there.extend(present.links.iter().map(|(_, link)| ("link", link.name.as_str())));
-    there.extend(present.sites.iter().map(|(_, site)| ("site", site.name.as_str())));
-    there.extend(present.streams.iter().map(|(_, stream)| ("stream", stream.name.as_str())));
-    there.extend(present.users.iter().map(|(_, user)| ("user", user.name.as_str())));
-    let streams = streams.into_iter().map(|stream| (Kind::Stream, stream.name));
-    let instances = instances.into_iter().map(|instance| (Kind::Instance, instance.name));
-    let networks = networks.into_iter().map(|network| (Kind::Network, network.name));
-    let users = users.into_iter().map(|user| (Kind::User, user.name.to_string()));
-    let links = links.into_iter().map(|link| (Kind::Link, link.name));
-    let sites = sites.into_iter().map(|site| (Kind::Site, site.name));
-    let all = sites.chain(links).chain(streams).chain(instances).chain(networks).chain(users);
-    let all = all.filter(|(kind, name)| there.contains(&(kind.word(), name.as_str())));
-    let all: Vec<(Kind, String)> =
-        of_buses.into_iter().rev().map(|(noun, name, _)| (Kind::OfBus(noun), name)).chain(all).collect();
-    let goes = |kind, name: &String| all.iter().any(|(of, gone)| *of == kind && gone == name);
-    // Pairs of an object and another one that it uses.
-    let links = present.links.iter().flat_map(|(_, link)| {
-        [&link.source, &link.target].map(|end| ((Kind::Link, &link.name), (Kind::Instance, end)))
-    });
-    let streams = present.streams.iter().flat_map(|(_, stream)| {
-        let ends = [&stream.source.instance, &stream.target.instance];
-        ends.map(|end| ((Kind::Stream, &stream.name), (Kind::Instance, end)))
-    });
-    let instances = present.instances.iter().filter_map(|(_, instance)| {
-        Some(((Kind::Instance, &instance.name), (Kind::Network, instance.rocketmq.network.as_ref()?)))
-    });
-    let sites = present
-        .sites
-        .iter()
-        .flat_map(|(_, site)| site.stages.iter().flatten().map(|link| ((Kind::Site, &site.name), (Kind::Link, link))));
-    let mut uses = sites.chain(links).chain(streams).chain(instances);
-    let needed = uses.find(|((user, name), (kind, used))| !goes(*user, name) && goes(*kind, used));
-    if let Some(((user, name), (kind, used))) = needed {
-        let message = format!("{} {name} is not in the file and uses {} {used}, which is", user.word(), kind.word());
-        let code = match kind {
-            Kind::Network => ErrorCode::NetworkInUse,
-            Kind::Link => ErrorCode::ObjectInUse,
-            _ => ErrorCode::InstanceInUse,
-        };
-        return Err(Failure::new(code, message).advise("nothing was deleted"));
-    }
-    let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT")]);
-    all.iter().for_each(|(kind, name)| table.row(vec!["delete".into(), own(format!("{} {name}", kind.word())).into()]));
-    let of_file = json!({ "applied": !arguments.change.dry_run, "changes": all.iter().map(|(kind, name)| json!({ "kind": kind, "name": name })).collect::<Vec<_>>() });
-    let is_for_people = session.format != Format::Json;
-    match (all.is_empty(), is_for_people) {
-        (true, true) => session.screen.line("nothing of the file is there"),
-        (false, true) => session.screen.table(&table),
-        _ => {}
-    }
-    if !all.is_empty() && !arguments.change.dry_run {
-        if !confirmed(
-            session,
-            arguments.yes,
-            &format!("delete {} at {}?", counted(all.len(), "thing"), session.api.address()),
-        )? {
-            return Ok(Exit::Failed);
-        }
-        for (kind, name) in &all {
-            session.api.delete(&kind.path(name))?;
-            if is_for_people {
-                session.screen.line(format!("{} {name} deleted", kind.word()));
-            }
-        }
-    }
-    if !is_for_people {
-        session.screen.json(&of_file);
-    }
-    Ok(Exit::Done)
-}
-
-fn steps(session: &mut Session, file: &DeclaredFile) -> Result<Vec<Step>, Failure> {
-    let declared_file = Declaration::read(&file.file)?;
+fn plan(session: &mut Session, file: &ComparedFile) -> Result<Plan, Failure> {
+    let declared_file = Declaration::read(&file.declared.file)?;
+    let Plan { steps: pruned, not_in_file } = delete::lacking(session, &declared_file, file.prune)?;
     let of_buses = bus_steps(session, &declared_file)?;
     let Declaration { networks, instances, links, sites, streams, users, .. } = declared_file;
     let present = Present::read(session, !users.is_empty())?;
@@ -338,16 +286,17 @@ fn steps(session: &mut Session, file: &DeclaredFile) -> Result<Vec<Step>, Failur
     }
     for mut wanted in users {
         let now = present.users.iter().find(|(_, user)| user.name == wanted.name);
-        wanted.topics = match (wanted.topics, now.and_then(|(_, user)| user.topics.clone())) {
-            // A file that does not name topics leaves them as they are.
-            (None, present) => present,
-            (Some(none), None) if none.is_empty() => None,
-            (wanted, _) => wanted,
-        };
+        wanted.topics = limit(wanted.topics, now.and_then(|(_, user)| user.topics.clone()));
+        wanted.buses = limit(wanted.buses, now.and_then(|(_, user)| user.buses.clone()));
         steps.extend(Step::new(Kind::User, wanted.name.as_str(), now, &wanted));
     }
-    steps.extend(of_buses);
-    Ok(steps)
+    steps.extend(of_buses.into_iter().chain(pruned));
+    Ok(Plan { steps, not_in_file })
+}
+
+/// A file that does not name the topics or buses of a user leaves them as they are.
+fn limit<T>(wanted: Option<Vec<T>>, present: Option<Vec<T>>) -> Option<Vec<T>> {
+    wanted.filter(|wanted| !wanted.is_empty() || present.is_some()).or(present)
 }
 
 fn bus_steps(session: &Session, declared: &Declaration) -> Result<Vec<Step>, Failure> {
@@ -367,7 +316,7 @@ fn bus_steps(session: &Session, declared: &Declaration) -> Result<Vec<Step>, Fai
         let version = now.as_ref().map(|(version, _)| *version);
         let step = Step::new(kind, &name, now.as_ref(), &shown).or_else(|| {
             let (changes, deleted_targets, body) = Default::default();
-            (shown != wanted).then_some(Step { kind, name, version, changes, deleted_targets, body })
+            (shown != wanted).then_some(Step { kind, name, version, changes, deleted_targets, deleted: false, body })
         });
         step.map(|step| Step { body: wanted, ..step })
     });
@@ -383,7 +332,8 @@ fn declared<T: PartialEq>(wanted: Option<T>, present: Option<&T>, nothing: T) ->
 
 /// Sends all steps to the node as a dry run, and collects the faults. Returns the steps that cannot be checked yet.
 fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, Failure> {
-    let new = steps.iter().filter(|step| step.version.is_none()).map(|step| (step.kind, step.name.as_str()));
+    let new =
+        steps.iter().filter(|step| step.version.is_none() && !step.deleted).map(|step| (step.kind, step.name.as_str()));
     let new: Vec<(Kind, &str)> = new.collect();
     let waits = |step: &Step| {
         let named = |of: &str| step.body.pointer(of).and_then(Value::as_str).unwrap_or_default();
@@ -396,9 +346,12 @@ fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, 
         }
     };
     let mut found: Option<Failure> = None;
-    let (unchecked, ready): (Vec<_>, Vec<_>) = steps.iter().partition(|step| waits(step));
+    let (unchecked, ready): (Vec<_>, Vec<_>) = steps.iter().filter(|step| !step.deleted).partition(|step| waits(step));
     for step in ready {
         let plan = step.ask(session, true).inspect(|plan| links::warn(session, plan));
+        let effects =
+            plan.iter().filter_map(|plan| plan.get("effects")?.as_array()).flatten().filter_map(Value::as_str);
+        effects.filter(|effect| effect.contains(" fails its test: ")).for_each(|failed| session.screen.remark(failed));
         let refusal = |plan| stream::refusal(&plan).map(|failure| step.named(failure));
         let Some(mut failure) = plan.map_or_else(Some, refusal) else { continue };
         if matches!(step.kind, Kind::Site | Kind::OfBus(_)) {
@@ -443,17 +396,20 @@ fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, 
     })
 }
 
-fn show(session: &mut Session, steps: &[Step], applied: bool) {
+fn show(session: &mut Session, Plan { steps, not_in_file }: &Plan, applied: bool) {
     if session.format == Format::Json {
-        return session.screen.json(&json!({ "changes": steps, "applied": applied }));
+        return session.screen.json(&json!({ "changes": steps, "applied": applied, "not_in_file": not_in_file }));
     }
     if steps.is_empty() {
         return session.screen.line("the cluster is as the file says");
     }
     let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT"), Column::left("CHANGES").wrapped()]);
     for step in steps {
-        let changes =
-            if step.changes.is_empty() { "its credentials are sent again".to_owned() } else { listed(&step.changes) };
+        let changes = if step.changes.is_empty() && !step.deleted {
+            "its credentials are sent again".to_owned()
+        } else {
+            listed(&step.changes)
+        };
         table.row(vec![step.verb().into(), own(format!("{} {}", step.kind.word(), step.name)).into(), changes.into()]);
         for id in &step.deleted_targets {
             table.note(format!("deletes target {id}, with the events that it has not delivered"), Tone::Bad);

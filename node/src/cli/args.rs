@@ -150,6 +150,9 @@ pub enum Command {
     /// Targets: where a rule delivers its events
     #[command(subcommand)]
     Target(target::TargetCommand),
+    /// Dead letters: events that a target has given up
+    #[command(subcommand)]
+    DeadLetter(target::DeadLetterCommand),
     /// Connections: addresses and credentials that targets share
     #[command(subcommand)]
     Connection(target::ConnectionCommand),
@@ -171,7 +174,7 @@ pub enum Command {
     /// Make the cluster as a file says: show what differs, ask, do it
     Apply(apply::ApplyArguments),
     /// Show what apply would change; exit code 1 where something differs
-    Diff(apply::DeclaredFile),
+    Diff(apply::ComparedFile),
     /// Remove what a file names
     Delete(apply::DeleteArguments),
     /// Write what the cluster has as a file for apply

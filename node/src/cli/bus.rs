@@ -1,5 +1,6 @@
 //! `causeway bus ...`, and what the commands for all objects of buses share.
 
+pub mod dead_letter;
 pub mod event_stream;
 mod events;
 pub mod rule;
@@ -140,7 +141,7 @@ impl Noun {
     ) -> Result<Exit, Failure> {
         let own = target.unwrap_or(name);
         let status = self.get::<Value>(session, name)?.status.into_iter().find(|status| status.name == own);
-        let Some(stop) = status.and_then(|status| status.stop) else {
+        let Some(stop) = status.and_then(|status| status.stop.or(status.retrying)) else {
             let failure = Failure::new(ErrorCode::CannotResolve, format!("{own} has not stopped at an event"));
             return Err(failure.advise(format!("see its state: causeway {} show {name}", self.word())));
         };

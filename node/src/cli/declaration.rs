@@ -1,10 +1,7 @@
 //! Files that declare networks, instances, links, sites, streams, users and event buses, in the form of API requests.
 
 use std::collections::BTreeSet;
-use std::io::Read;
-use std::path::Path;
 
-use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
 use causeway_api::bus_source::PutSource;
@@ -15,22 +12,17 @@ use causeway_api::site::PutSite;
 use causeway_api::user::{PutUser, UserView};
 use causeway_api::{CreateInstance, CreateStream, InstanceView, SecretInput, StreamView};
 use causeway_core::error_code::ErrorCode;
-use causeway_core::file_text::decode;
 use causeway_core::stream::DesiredState;
 use causeway_rocketmq::address::read_list;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::exit::Failure;
-use crate::cli::{Session, site, yaml_faults};
+use crate::cli::{Session, site};
+
+mod files;
 
 /// Supported version of the file format.
 const VERSION: u32 = 1;
-
-/// Maximum size of a file: enough for a few thousand streams.
-const MAXIMUM_BYTES: usize = 8 * MAXIMUM_BODY_BYTES;
-
-/// Maximum number of reported lines in an unknown encoding.
-const MOST_LINES: usize = 20;
 
 /// Contents of a file. Objects that it does not name are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,50 +72,12 @@ pub struct Declaration {
     /// In the form of `POST /v1/event-streams`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub event_streams: Vec<PutEventStream>,
+    /// Names of the sections that were written, empty ones too.
+    #[serde(skip)]
+    pub sections: BTreeSet<String>,
 }
 
 impl Declaration {
-    /// Reads a file.
-    ///
-    /// # Errors
-    /// [`Failure`] with all faults and their lines, or with all contradictions.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
-        let unreadable =
-            |why: &dyn std::fmt::Display| Failure::usage(format!("{} cannot be read: {why}", path.display()));
-        let input: Box<dyn Read> = if path == Path::new("-") {
-            Box::new(std::io::stdin())
-        } else {
-            Box::new(std::fs::File::open(path).map_err(|error| unreadable(&error))?)
-        };
-        let limit = u64::try_from(MAXIMUM_BYTES).unwrap_or(u64::MAX).saturating_add(1);
-        let mut bytes = Vec::new();
-        if input.take(limit).read_to_end(&mut bytes).map_err(|error| unreadable(&error))? > MAXIMUM_BYTES {
-            return Err(unreadable(&format_args!("it is larger than {MAXIMUM_BYTES} bytes")));
-        }
-        let content = decode(&bytes);
-        let uncertain = content.uncertain_lines().into_iter().take(MOST_LINES);
-        let mut faults: Vec<String> = uncertain
-            .map(|line| format!("line {line}: it is neither UTF-8 nor UTF-16; save the file as UTF-8"))
-            .collect();
-        match yaml_faults::read::<Self>(&content.text) {
-            Ok(mut declared) => {
-                declared.read_addresses();
-                faults.extend(declared.faults());
-                // Several lines of a text may look like comments.
-                let is_damaged =
-                    content.is_damaged && serde_json::to_string(&declared).is_ok_and(|all| all.contains('\u{fffd}'));
-                if is_damaged && faults.is_empty() {
-                    faults.push("it is neither UTF-8 nor UTF-16; save the file as UTF-8".to_owned());
-                }
-                if faults.is_empty() { Ok(declared) } else { Err(unreadable(&faults.join("; "))) }
-            }
-            Err(found) => {
-                faults.extend(found);
-                Err(unreadable(&faults.join("; ")))
-            }
-        }
-    }
-
     /// Replaces addresses by the form in which nodes keep them, so that they can be compared. Invalid ones stay as they
     /// are: the plan tells them with all other faults.
     fn read_addresses(&mut self) {
@@ -256,9 +210,12 @@ impl Present {
         }
         let users = if with_users { api.list("/v1/users")? } else { Vec::new() };
         let users = users.into_iter().map(|item| {
-            let UserView { name, role, streams, topics, version, .. } = api.read(&item)?;
+            let UserView { name, role, streams, topics, buses, version, .. } = api.read(&item)?;
             let topics = Some(topics).filter(|topics| !topics.is_empty());
-            Ok::<_, Failure>((version, PutUser { name, role, streams, topics }))
+            Ok::<_, Failure>((
+                version,
+                PutUser { name, role, streams, topics, buses: Some(buses).filter(|buses| !buses.is_empty()) },
+            ))
         });
         let instances = instances.collect::<Result<_, _>>()?;
         let networks = networks.collect::<Result<_, _>>()?;

@@ -349,14 +349,20 @@ fn check(address: &str) -> Result<String, Failure> {
         None => ("http", address.strip_prefix("http://").unwrap_or(address)),
     };
     let rest = rest.trim_end_matches('/');
-    if rest.is_empty() || rest.contains(['/', '@', '?', '#']) || rest.contains(char::is_whitespace) {
+    // A reverse proxy with TLS may serve the node below a path.
+    let authority = rest.split_once('/').filter(|_| scheme == "https").map_or(rest, |(authority, _)| authority);
+    if authority.is_empty()
+        || authority.contains('/')
+        || rest.contains(['@', '?', '#'])
+        || rest.contains(char::is_whitespace)
+    {
         return Err(Failure::usage(format!(
             "{address} is not the address of an API; write it as http://127.0.0.1:7500"
         )));
     }
-    let (host, port) = match rest.rsplit_once(':') {
+    let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if !port.contains(']') => (host, Some(port)),
-        _ => (rest, None),
+        _ => (authority, None),
     };
     if let Some(port) = port.filter(|port| !port.parse().is_ok_and(|port: u16| port > 0)) {
         return Err(Failure::usage(format!("{port} in {address} is not a port; ports are 1 to 65535")));

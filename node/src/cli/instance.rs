@@ -9,6 +9,7 @@ use causeway_api::{
     CreateInstance, Finding, FindingKind, InstanceTest, InstanceView, SecretInput, SecretText, Verdict,
 };
 use causeway_core::error_code::ErrorCode;
+use causeway_core::file_text::is_pem;
 use causeway_core::format::{counted, seconds, time};
 use causeway_core::instance::Protocol;
 use serde_json::{Value, json};
@@ -163,7 +164,8 @@ fn read_secret(input: &mut dyn BufRead) -> Result<SecretText, Failure> {
     let capacity = usize::try_from(MAXIMUM_SECRET_BYTES).unwrap_or(usize::MAX);
     let mut line = Zeroizing::new(String::with_capacity(capacity));
     let mut limited = input.take(MAXIMUM_SECRET_BYTES);
-    limited.read_line(&mut line).map_err(|error| Failure::usage(format!("standard input cannot be read: {error}")))?;
+    let unread = |error| Failure::usage(format!("standard input cannot be read: {error}"));
+    while limited.read_line(&mut line).map_err(unread)? > 0 && is_pem(&line) && !line.contains("-----END ") {}
     let secret = line.trim_end_matches(['\r', '\n']);
     if secret.is_empty() {
         return Err(Failure::usage("standard input holds no secret; write it as one line"));

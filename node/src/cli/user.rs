@@ -11,7 +11,7 @@ use crate::cli::args::user::{AssumeArguments, KeyCommand, UserCommand};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
 use crate::cli::stream_text::{done, effects, query};
-use crate::cli::table::{Column, Table};
+use crate::cli::table::{Column, Table, Tone};
 
 /// Executes the command.
 ///
@@ -24,11 +24,19 @@ pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Fail
             let answer = session.api.get("/v1/identity")?;
             let who: IdentityView = session.api.read(&answer)?;
             let of = if who.sees_everything { "everything" } else { "some streams or topics only" };
-            done(session, &answer, format!("{}: {}, {of}", who.user, who.role))
+            let mut said = format!("{}: {}, {of}", who.user, who.role);
+            said.extend((!who.buses.is_empty()).then(|| format!("\n  owns the buses {}", listed(&who.buses, ""))));
+            done(session, &answer, said)
         }
-        UserCommand::Create { name, role, streams, topics, change } => {
+        UserCommand::Create { name, role, streams, buses, topics, change } => {
             let topics = Some(topics).filter(|topics| !topics.is_empty());
-            let body = PutUser { name: name.clone(), role, streams, topics };
+            let body = PutUser {
+                name: name.clone(),
+                role,
+                streams,
+                topics,
+                buses: Some(buses).filter(|buses| !buses.is_empty()),
+            };
             let answer = session.api.post(&format!("/v1/users{}", query(change.dry_run)), Some(&body))?;
             if change.dry_run {
                 return effects(session, &answer);
@@ -40,12 +48,23 @@ pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Fail
             ];
             done(session, &answer, lines.join("\n"))
         }
-        UserCommand::Update { name, role, streams, all_streams, topics, all_topics, change } => {
+        UserCommand::Update { name, role, streams, all_streams, buses, no_buses, topics, all_topics, change } => {
             let path = path(&name);
             let user: UserView = session.api.get(&path).and_then(|answer| session.api.read(&answer))?;
+            if all_streams && !no_buses && !(buses.is_empty() && user.buses.is_empty()) {
+                return Err(Failure::usage(
+                    "a user with buses has only the streams that are named: write --streams '*'",
+                ));
+            }
             let streams = if all_streams || !streams.is_empty() { streams } else { user.streams };
             let topics = Some(topics).filter(|topics| all_topics || !topics.is_empty());
-            let body = PutUser { name: name.clone(), role: role.unwrap_or(user.role), streams, topics };
+            let body = PutUser {
+                name: name.clone(),
+                role: role.unwrap_or(user.role),
+                streams,
+                topics,
+                buses: Some(buses).filter(|buses| no_buses || !buses.is_empty()),
+            };
             let answer = session.api.put(&format!("{path}{}", query(change.dry_run)), user.version, &body)?;
             if change.dry_run {
                 return effects(session, &answer);
@@ -117,15 +136,23 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
     ]);
     for item in &items {
         let user: UserView = session.api.read(item)?;
+        let (no_streams, no_topics) = match (user.buses.is_empty(), user.topics.is_empty()) {
+            (false, _) if user.streams.is_empty() => ("none", listed(&user.buses, "")),
+            (_, true) => ("everything", "all".to_owned()),
+            (_, false) => ("all", String::new()),
+        };
         let keys: Vec<&str> = user.access_keys.iter().map(|key| key.id.as_str()).collect();
         table.row(vec![
             user.name.to_string().into(),
             user.role.to_string().into(),
-            listed(&user.streams, if user.topics.is_empty() { "everything" } else { "all" }).into(),
-            listed(&user.topics, "all").into(),
+            listed(&user.streams, no_streams).into(),
+            listed(&user.topics, &no_topics).into(),
             if user.has_token { "yes" } else { "no" }.into(),
             keys.join(", ").into(),
         ]);
+        if !user.buses.is_empty() {
+            table.note(format!("owns the buses {}", listed(&user.buses, "")), Tone::Quiet);
+        }
     }
     session.screen.table(&table);
     Ok(Exit::Done)

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use causeway_admin::settings::{ConsoleSettings, OidcSettings, PrometheusSettings, is_private_url};
+use causeway_admin::settings::{ConsoleSettings, OidcSettings, PrometheusSettings, ReverseProxy, is_private_url};
 
 use crate::config::fault::Origin;
 use crate::config::resolve::Values;
@@ -13,7 +13,24 @@ pub(super) fn resolve(values: &mut Values<'_>) -> ConsoleSettings {
         authority_file: values.optional_text("console.certificate_authority_file").map(PathBuf::from),
         prometheus: prometheus(values),
         oidc: oidc(values),
+        oidc_proxy: url(values, "oidc.proxy"),
+        reverse_proxy: reverse_proxy(values),
     }
+}
+
+fn reverse_proxy(values: &mut Values<'_>) -> ReverseProxy {
+    let mut proxy = ReverseProxy::default();
+    if url(values, "http.public_url").is_some_and(|url| !proxy.set_url(&url)) {
+        values.refuse_unseen("http.public_url", "tokens would cross the network in clear", "use an address with https");
+    }
+    if values.optional_text("http.trusted_proxies").is_some_and(|list| !proxy.trust(&list)) {
+        values.refuse_unseen(
+            "http.trusted_proxies",
+            "this is no list of IP addresses and blocks",
+            "write it as \"127.0.0.1, 10.0.0.0/8\"",
+        );
+    }
+    proxy
 }
 
 fn prometheus(values: &mut Values<'_>) -> Option<PrometheusSettings> {

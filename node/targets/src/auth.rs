@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use causeway_core::bus::Setting;
 use http::{Method, StatusCode, Uri};
 use serde_json::Value;
@@ -11,8 +9,9 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::Outcome;
-use crate::http_client::{HttpClient, HttpRequest, HttpResponse};
+use crate::http_client::{HttpClient, HttpRequest, HttpResponse, basic};
 use crate::parameters::Parameters;
+use crate::settings::{ApiKey, Login, TokenAuthentication, TokenMethod, TokenRequest};
 
 const AUTHORIZATION: &str = "authorization";
 /// Life of a token whose server names none.
@@ -41,20 +40,31 @@ struct OAuth {
 impl Authenticated {
     /// The parameters that are set decide the kind of credentials.
     pub(crate) fn new(parameters: &mut Parameters) -> Option<Self> {
-        let is_set = |names: [&str; 2]| names.iter().any(|name| parameters.optional(name).is_some());
-        let kinds = [["username", "password"], ["api_key_name", "api_key_value"], ["token_url", "client_id"]];
-        let credentials = match kinds.map(is_set) {
+        let (login, key, token) = (Login::read(parameters), ApiKey::read(parameters), TokenRequest::read(parameters));
+        let (client, login, key, token) = (HttpClient::new(parameters), login?, key?, token?);
+        let given = [
+            login.username.is_some() || login.password.is_some(),
+            key.api_key_name.is_some() || key.api_key_value.is_some(),
+            token.token_url.is_some() || token.client_id.is_some(),
+        ];
+        let credentials = match given {
             [false, false, false] => Some(Credentials::None),
-            [true, false, false] => parameters.text("username").map(|user| {
-                let pair = format!("{user}:{}", parameters.optional("password").unwrap_or_default());
-                Credentials::Header(AUTHORIZATION.to_owned(), format!("Basic {}", STANDARD.encode(pair)))
+            [true, false, false] => parameters.required("username", login.username).map(|user| {
+                Credentials::Header(AUTHORIZATION.to_owned(), basic(&user, &login.password.unwrap_or_default()))
             }),
-            [false, true, false] => api_key(parameters),
-            [false, false, true] => OAuth::new(parameters).map(|oauth| Credentials::OAuth(Box::new(oauth))),
+            [false, true, false] => api_key(parameters, key),
+            [false, false, true] => OAuth::new(parameters, token).map(|oauth| Credentials::OAuth(Box::new(oauth))),
             _ => parameters.checked("username", None, "give one of username, api_key_name and token_url"),
         };
-        let client = HttpClient::new(parameters);
         Some(Self { client: client?, credentials: credentials? })
+    }
+
+    /// Fetches a token if one is needed, and connects.
+    pub(crate) async fn reach(&self, uri: &Uri) -> Result<&'static str, Outcome> {
+        if let Credentials::OAuth(oauth) = &self.credentials {
+            oauth.token(&self.client, None).await?;
+        }
+        self.client.reach(uri).await
     }
 
     pub(crate) async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, Outcome> {
@@ -87,8 +97,11 @@ impl Authenticated {
     }
 }
 
-fn api_key(parameters: &mut Parameters) -> Option<Credentials> {
-    let (name, value) = (parameters.text("api_key_name"), parameters.text("api_key_value"));
+fn api_key(parameters: &mut Parameters, key: ApiKey) -> Option<Credentials> {
+    let (name, value) = (
+        parameters.required("api_key_name", key.api_key_name),
+        parameters.required("api_key_value", key.api_key_value),
+    );
     let (name, value) = (name?, value?);
     if let Err(why) = HttpRequest::new(Method::GET, Uri::default(), "", "").set_header(&name, &value) {
         parameters.refuse("api_key_name", why);
@@ -97,19 +110,30 @@ fn api_key(parameters: &mut Parameters) -> Option<Credentials> {
 }
 
 impl OAuth {
-    /// The client's credentials go into the form, where RFC 6749 §2.3.1 allows them and most servers expect them.
-    fn new(parameters: &mut Parameters) -> Option<Self> {
-        let url = parameters.url("token_url");
-        let method = parameters.choice("token_method", &["POST", "GET", "PUT"]);
-        let client = ["client_id", "client_secret"].map(|name| Some((name.to_owned(), parameters.text(name)?)));
-        let (mut form, mut query) = (parameters.below("token_body."), parameters.below("token_query."));
+    /// RFC 6749 §2.3.1 allows the client's credentials in the form, and in a header.
+    fn new(parameters: &mut Parameters, settings: TokenRequest) -> Option<Self> {
+        let url = parameters.required("token_url", settings.token_url);
+        let (id, secret) = (
+            parameters.required("client_id", settings.client_id),
+            parameters.required("client_secret", settings.client_secret),
+        );
+        let (id, secret) = (id?, secret?);
+        let (mut form, mut query, mut headers) =
+            (settings.token_body.0, settings.token_query.0, settings.token_header.0);
+        let client = if settings.token_authentication == Some(TokenAuthentication::Basic) {
+            let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            headers.push((AUTHORIZATION.to_owned(), basic(&encoded(&id), &encoded(&secret))));
+            None
+        } else {
+            Some([("client_id".to_owned(), id), ("client_secret".to_owned(), secret)])
+        };
         let grant = ("grant_type".to_owned(), "client_credentials".to_owned());
         for (name, value) in client.into_iter().flatten().chain([grant]) {
             if !form.iter().chain(&query).any(|(given, _)| *given == name) {
                 form.push((name, value));
             }
         }
-        let method: Method = method?.parse().ok()?;
+        let method: Method = settings.token_method.unwrap_or(TokenMethod::Post).word().parse().ok()?;
         if method == Method::GET {
             query.append(&mut form);
         }
@@ -117,7 +141,7 @@ impl OAuth {
         let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
         let mut request = HttpRequest::new(method, uri, "application/x-www-form-urlencoded", body);
         let accept = ("accept".to_owned(), "application/json".to_owned());
-        for (name, value) in [accept].into_iter().chain(parameters.below("token_header.")) {
+        for (name, value) in [accept].into_iter().chain(headers) {
             if let Err(why) = request.set_header(&name, &value) {
                 parameters.refuse(&format!("token_header.{name}"), why);
             }
@@ -142,11 +166,7 @@ impl OAuth {
             let error = answer.get("error").and_then(Value::as_str).unwrap_or("no access_token");
             let why = format!("the token server answered [{}] {error}", response.status.as_u16());
             let is_refused = matches!(response.status.as_u16(), 400 | 401 | 403);
-            return Err(if is_refused {
-                Outcome::blocked(why)
-            } else {
-                Outcome::Again { why, after: response.retry_after }
-            });
+            return Err(if is_refused { Outcome::blocked(why) } else { Outcome::after(response.retry_after, why) });
         };
         let seconds = answer.get("expires_in").and_then(|life| life.as_u64().or_else(|| life.as_str()?.parse().ok()));
         let life = seconds.map_or(USUAL_LIFE, Duration::from_secs).min(LONGEST_LIFE);

@@ -2,18 +2,20 @@
 //!
 //! A field is found by skipping over the text, so only the values that a rule names are parsed.
 
+mod exact;
+
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use causeway_rules::event::{self, Field, Fields};
 use causeway_rules::json::{Json, Step};
 use causeway_rules::transform::Expression;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
+
+pub use self::exact::{Headers, is_json_type};
 
 /// Attribute with the number of buses that an event has passed before.
 pub const HOPS: &str = "causewayhops";
@@ -21,14 +23,23 @@ pub const HOPS: &str = "causewayhops";
 pub const PARTITION_KEY: &str = "partitionkey";
 /// Attribute of an event that is delivered again by a replay.
 pub const REPLAY: &str = "replayname";
+/// Type of the events of a RocketMQ source.
+pub const ROCKETMQ_TYPE: &str = "mq:Topic:SendMessage";
+/// Type of the events of a Kafka source.
+pub const KAFKA_TYPE: &str = "alikafka:Topic:Message";
 /// Ending of a member beside a value in base64: `bodyEncoding` beside `body`. Its value is `base64`.
 pub const ENCODING_SUFFIX: &str = "Encoding";
+
+/// Ending of a member beside JSON that had white space around it: `["", "\n"]`.
+pub const PADDING_SUFFIX: &str = "Padding";
 
 /// Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     text: Arc<str>,
     id: Arc<str>,
+    /// Places of the name, with its quotes, and of the value of each member.
+    members: Arc<[(Range<usize>, Range<usize>)]>,
 }
 
 impl Event {
@@ -38,8 +49,40 @@ impl Event {
     /// The reason why it is no event.
     pub fn read(body: &[u8]) -> Result<Self, String> {
         let text = str::from_utf8(body).map_err(|_| "the message is no event: it is not UTF-8")?.trim();
-        let id = member(text, "id").and_then(string).ok_or("the message is no event: it is no JSON with an id")?;
-        Ok(Self { id: id.into(), text: text.into() })
+        Self::parse(text).ok_or_else(|| "the message is no event: it is no JSON with an id".to_owned())
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let place = |part: &str| {
+            let start = part.as_ptr().addr() - text.as_ptr().addr();
+            start..start + part.len()
+        };
+        let mut members = Vec::with_capacity(16);
+        for_each_written(text, |name, value| members.push((place(name), place(value)))).ok()?;
+        let event = Self { text: text.into(), id: Arc::default(), members: members.into() };
+        Some(Self { id: string(event.member("id")?)?.into(), ..event })
+    }
+
+    /// Name and JSON text of each member.
+    pub fn members(&self) -> impl DoubleEndedIterator<Item = (Cow<'_, str>, &str)> {
+        self.members
+            .iter()
+            .filter_map(|(name, value)| Some((plain(self.text.get(name.clone())?), self.text.get(value.clone())?)))
+    }
+
+    fn member(&self, name: &str) -> Option<&str> {
+        self.members().rfind(|(known, _)| known == name).map(|(_, value)| value)
+    }
+
+    #[must_use]
+    pub fn source(&self) -> Cow<'_, str> {
+        self.attribute("source").unwrap_or_default()
+    }
+
+    /// `SOURCE#ID`. An id alone is unique only within its source.
+    #[must_use]
+    pub fn identity(&self) -> String {
+        format!("{}#{}", self.source().replace('%', "%25").replace('#', "%23"), self.id)
     }
 
     #[must_use]
@@ -55,7 +98,7 @@ impl Event {
     /// An attribute as text.
     #[must_use]
     pub fn attribute(&self, name: &str) -> Option<Cow<'_, str>> {
-        member(&self.text, name).map(plain)
+        self.member(name).map(plain)
     }
 
     /// Events with the same key stay in order: CloudEvents' extension `partitionkey`, or else the source.
@@ -73,12 +116,13 @@ impl Event {
     #[must_use]
     pub fn replayed(&self, number: u64) -> Self {
         let members = self.text.strip_prefix('{').unwrap_or_default();
-        Self { text: format!("{{\"{REPLAY}\":\"replay-{number}\",{members}").into(), id: Arc::clone(&self.id) }
+        Self::parse(&format!("{{\"{REPLAY}\":\"replay-{number}\",{members}")).unwrap_or_else(|| self.clone())
     }
 
     /// JSON text of the value at a path, exactly as it is stored.
-    fn raw(&self, path: &[Step]) -> Option<&str> {
-        path.iter().try_fold(&*self.text, |text, step| {
+    pub(crate) fn raw(&self, path: &[Step]) -> Option<&str> {
+        let Some((first, rest)) = path.split_first() else { return Some(&self.text) };
+        rest.iter().try_fold(self.member(first.member()?)?, |text, step| {
             let elements = || serde_json::from_str::<Vec<&RawValue>>(text).ok();
             match step {
                 Step::Member(name) => member(text, name),
@@ -95,6 +139,17 @@ impl Event {
     /// # Errors
     /// The reason why it fails for this event.
     pub fn render(&self, expression: &Expression) -> Result<Cow<'_, str>, String> {
+        let takes_data = || {
+            let placeholders = expression.placeholders();
+            placeholders.iter().flatten().chain(expression.path()).any(|path| exact::is_data(path.steps()))
+        };
+        if self.member("data_base64").is_some() && takes_data() {
+            let text = self.encoded_text(&["data".into()]);
+            let text = text.ok_or("the data is bytes, and this needs a text: take $.data_base64")?;
+            if expression.only_path().is_some() {
+                return Ok(text.into());
+            }
+        }
         match expression.path() {
             Some(path) => Ok(self.raw(path.steps()).filter(|raw| *raw != "null").map(plain).unwrap_or_default()),
             None => Ok(expression.text(self).map_err(|error| error.to_string())?.unwrap_or_default().into()),
@@ -108,26 +163,6 @@ impl Event {
     pub fn render_optional(&self, expression: Option<&Expression>) -> Result<Option<String>, String> {
         let text = expression.map(|expression| self.render(expression)).transpose()?;
         Ok(text.filter(|text| !text.is_empty()).map(Cow::into_owned))
-    }
-
-    /// Like [`Self::render`], but a path to bytes that the event holds in base64 gives these bytes.
-    ///
-    /// # Errors
-    /// The reason why it fails for this event.
-    pub fn render_bytes(&self, expression: &Expression) -> Result<Bytes, String> {
-        let text = self.render(expression)?;
-        let is_encoded = expression.path().is_some_and(|path| match path.steps() {
-            [data] if data.member() == Some("data") && text.is_empty() => true,
-            [data, Step::Member(name)] if data.member() == Some("data") => {
-                self.raw(&[data.clone(), format!("{name}{ENCODING_SUFFIX}").as_str().into()]) == Some("\"base64\"")
-            }
-            _ => false,
-        });
-        if !is_encoded {
-            return Ok(text.into_owned().into());
-        }
-        let encoded = if text.is_empty() { self.attribute("data_base64").unwrap_or_default() } else { text };
-        STANDARD.decode(&*encoded).map(Bytes::from).map_err(|_| "the value is marked as base64, and is none".to_owned())
     }
 
     /// Names and values of an expression whose result is a JSON object. Members without a value are left out.
@@ -144,7 +179,12 @@ impl Event {
 
 impl Fields for Event {
     fn field(&self, path: &[Step]) -> Result<Option<Field<'_>>, event::Error> {
-        let Some(raw) = self.raw(path) else { return Ok(None) };
+        let Some(raw) = self.raw(path) else {
+            let field = |text: String| {
+                Json::parse(&text).map_or(Field::Text(text.into()), |json| Field::Json(Cow::Owned(json)))
+            };
+            return Ok(self.encoded_text(path).map(field));
+        };
         match string(raw) {
             Some(text) => Ok(Some(Field::Text(text))),
             None => Json::parse(raw).map(|json| Some(Field::Json(Cow::Owned(json)))).map_err(event::Error::NotJson),
@@ -156,11 +196,15 @@ impl Fields for Event {
 #[must_use]
 pub fn string(raw: &str) -> Option<Cow<'_, str>> {
     let content = raw.strip_prefix('"')?.strip_suffix('"')?;
-    if content.contains('\\') { serde_json::from_str::<String>(raw).ok().map(Cow::Owned) } else { Some(content.into()) }
+    if content.contains('\\') {
+        Some(Json::parse(raw).ok()?.to_text().into_owned().into())
+    } else {
+        Some(content.into())
+    }
 }
 
 /// A string without its quotes, any other value as it is written.
-fn plain(raw: &str) -> Cow<'_, str> {
+pub(crate) fn plain(raw: &str) -> Cow<'_, str> {
     string(raw).unwrap_or(Cow::Borrowed(raw))
 }
 
@@ -168,10 +212,17 @@ fn plain(raw: &str) -> Cow<'_, str> {
 ///
 /// # Errors
 /// The text is no JSON object.
-pub fn for_each_member<'t>(text: &'t str, each: impl FnMut(Cow<'t, str>, &'t str)) -> Result<(), serde_json::Error> {
+pub fn for_each_member<'t>(
+    text: &'t str,
+    mut each: impl FnMut(Cow<'t, str>, &'t str),
+) -> Result<(), serde_json::Error> {
+    for_each_written(text, |name, value| each(plain(name), value))
+}
+
+fn for_each_written<'t>(text: &'t str, each: impl FnMut(&'t str, &'t str)) -> Result<(), serde_json::Error> {
     struct Members<F>(F);
 
-    impl<'t, F: FnMut(Cow<'t, str>, &'t str)> Visitor<'t> for Members<F> {
+    impl<'t, F: FnMut(&'t str, &'t str)> Visitor<'t> for Members<F> {
         type Value = ();
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -180,7 +231,7 @@ pub fn for_each_member<'t>(text: &'t str, each: impl FnMut(Cow<'t, str>, &'t str
 
         fn visit_map<A: MapAccess<'t>>(mut self, mut members: A) -> Result<(), A::Error> {
             while let Some((name, value)) = members.next_entry::<&RawValue, &RawValue>()? {
-                (self.0)(plain(name.get()), value.get());
+                (self.0)(name.get(), value.get());
             }
             Ok(())
         }
@@ -256,6 +307,21 @@ mod tests {
         assert_eq!(message.render_bytes(&path("$.data.t")).unwrap(), "AP8=");
         let binary = Event::read(br#"{"id":"1","data_base64":"AP8="}"#).unwrap();
         assert_eq!(binary.render_bytes(&path("$.data")).unwrap(), [0, 255].as_slice());
+    }
+
+    #[test]
+    fn text_without_a_type_is_text_for_patterns_and_templates_and_bytes_are_refused() {
+        let template = FieldSpecification { form: Some("TEMPLATE"), value: None, template: Some("Alert: ${$.data}") };
+        let (template, pattern) = (Expression::compile(&template).unwrap(), r#"{"data":[{"prefix":"disk"},7]}"#);
+        for text in ["disk full", "7"] {
+            let encoded = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, text);
+            let event = Event::read(format!(r#"{{"id":"1","data_base64":"{encoded}"}}"#).as_bytes()).unwrap();
+            assert_eq!(event.render(&template).unwrap(), format!("Alert: {text}"));
+            assert_eq!(event.render(&path("$.data")).unwrap(), text);
+            assert_eq!(Pattern::compile_for_bus(pattern).unwrap().matches(&event), Ok(true), "{text}");
+        }
+        let binary = Event::read(br#"{"id":"1","data_base64":"AP8="}"#).unwrap();
+        assert!(binary.render(&template).unwrap_err().contains("bytes"));
     }
 
     #[test]

@@ -32,7 +32,7 @@ static RESERVED: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 });
 
 /// A host, by name or address, and a port.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     /// An IPv6 address has no brackets.
     pub host: String,
@@ -140,6 +140,14 @@ impl Guard {
             }
             Some(_) => Err(not_listed(address)),
             None => Err(unknown(&"it has no address")),
+        }
+    }
+
+    /// Checks a host to which a proxy connects. A name that only the proxy can resolve must be listed as a name.
+    pub(crate) async fn check_for_proxy(&self, address: &Address) -> Result<(), Error> {
+        match self.resolve(address).await {
+            Err(Error::Unreachable(_)) if self.0.iter().any(|rule| rule.allows(&address.host, address.port)) => Ok(()),
+            resolved => resolved.map(drop),
         }
     }
 

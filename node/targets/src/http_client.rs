@@ -1,34 +1,37 @@
 //! HTTP client of the targets. Connects through the guard, follows no redirect, and uses no proxy of the environment.
 
-use std::sync::Arc;
-use std::task::{Context, Poll};
+mod connector;
+
 use std::time::{Duration, SystemTime};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
-use futures::FutureExt as _;
-use futures::future::BoxFuture;
-use http::header::{RETRY_AFTER, USER_AGENT};
+use http::header::{CONTENT_LENGTH, RETRY_AFTER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustls::ClientConfig;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 
-use crate::guard::{self, Guard};
-use crate::parameters::{Parameters, Url};
-use crate::tls::{self, Stream};
-use crate::{Outcome, with_causes};
+use self::connector::Connector;
+use crate::guard::{self};
+use crate::parameters::Parameters;
+use crate::{Blame, Outcome, with_causes};
 
 /// Maximum part of a response that is read, in bytes.
-const MAXIMUM_RESPONSE_BYTES: usize = 1 << 20;
+pub(crate) const MAXIMUM_RESPONSE_BYTES: usize = 1 << 20;
 /// Part of a response that explains a failure, in characters. The caller hides secrets in it, and then shortens it.
 const SHOWN_CHARACTERS: usize = 8_192;
 /// Idle connections are closed before common servers do so, which is after 5 s. A request on a connection that the
 /// server has just closed would cost the event a retry.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+/// Time for which an unused response is read, so that its connection can serve the next request.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(crate) struct HttpClient(Client<Connector, Full<Bytes>>);
+pub(crate) struct HttpClient {
+    client: Client<Connector, Full<Bytes>>,
+    connector: Connector,
+}
 
 #[derive(Clone)]
 pub(crate) struct HttpRequest {
@@ -36,6 +39,8 @@ pub(crate) struct HttpRequest {
     pub(crate) uri: Uri,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    /// True if the body of a successful response is of no use.
+    pub(crate) is_status_enough: bool,
 }
 
 pub(crate) struct HttpResponse {
@@ -46,27 +51,51 @@ pub(crate) struct HttpResponse {
 
 impl HttpClient {
     pub(crate) fn new(parameters: &mut Parameters) -> Option<Self> {
-        let connector = Connector { guard: parameters.guard.clone(), tls: parameters.tls()? };
+        let connector = Connector::new(parameters)?;
         let mut builder = Client::builder(TokioExecutor::new());
-        Some(Self(builder.pool_idle_timeout(IDLE_TIMEOUT).pool_timer(TokioTimer::new()).build(connector)))
+        Some(Self {
+            client: builder.pool_idle_timeout(IDLE_TIMEOUT).pool_timer(TokioTimer::new()).build(connector.clone()),
+            connector,
+        })
+    }
+
+    /// Connects, and sends nothing.
+    pub(crate) async fn reach(&self, uri: &Uri) -> Result<&'static str, Outcome> {
+        let is_forwarded = self.connector.clone().connect(uri.clone()).await?.is_forwarded;
+        Ok(if is_forwarded {
+            "the proxy accepts a connection; no request was sent"
+        } else {
+            "the server accepts a connection; no request was sent"
+        })
     }
 
     /// Sends a request. Any response is a result.
     pub(crate) async fn send(
         &self,
-        HttpRequest { method, uri, headers, body }: HttpRequest,
+        HttpRequest { method, uri, headers, body, is_status_enough }: HttpRequest,
     ) -> Result<HttpResponse, Outcome> {
+        // The library would leave the length out, which S3 and many gateways refuse.
+        let needs_length = body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&method);
         let mut request = Request::new(Full::new(body));
         (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (method, uri, headers);
         let agent = HeaderValue::from_static(concat!("causeway/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().entry(USER_AGENT).or_insert(agent);
-        let (head, mut incoming) = self.0.request(request).await.map_err(|error| failed(&error))?.into_parts();
+        request.headers_mut().extend(needs_length.then(|| (CONTENT_LENGTH, HeaderValue::from(0))));
+        self.connector.authorize(&mut request);
+        let (head, mut incoming) = self.client.request(request).await.map_err(|error| failed(&error))?.into_parts();
         let mut body = BytesMut::new();
         // The status counts, also if the rest breaks off.
-        while body.len() < MAXIMUM_RESPONSE_BYTES
-            && let Some(Ok(frame)) = incoming.frame().await
-        {
-            body.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+        let read = async {
+            while body.len() < MAXIMUM_RESPONSE_BYTES
+                && let Some(Ok(frame)) = incoming.frame().await
+            {
+                body.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+            }
+        };
+        if is_status_enough && head.status.is_success() {
+            _ = tokio::time::timeout(DRAIN_TIMEOUT, read).await;
+        } else {
+            read.await;
         }
         let retry_after = head.headers.get(RETRY_AFTER).and_then(|value| wait_of(value.to_str().ok()?));
         Ok(HttpResponse { status: head.status, retry_after, body: body.freeze() })
@@ -90,7 +119,7 @@ impl HttpRequest {
     pub(crate) fn new(method: Method, uri: Uri, content_type: &'static str, body: impl Into<Bytes>) -> Self {
         let mut headers = HeaderMap::new();
         headers.insert(http::header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-        Self { method, uri, headers, body: body.into() }
+        Self { method, uri, headers, body: body.into(), is_status_enough: false }
     }
 
     /// Sets a header. Those that frame or route the request belong to the client.
@@ -116,46 +145,19 @@ impl HttpResponse {
         format!("{status}: {shown}")
     }
 
-    /// 2xx is success. Everything else is tried again, as EventBridge does: a 404 or 403 is often a deployment under
-    /// way.
+    /// Only a status that is about the request blames its event. A 403 or 404 is often a deployment under way.
     pub(crate) fn outcome(&self) -> Outcome {
-        if self.status.is_success() {
-            Outcome::Done(self.summary().into())
-        } else {
-            Outcome::Again { why: self.summary(), after: self.retry_after }
-        }
+        let blame = match self.status.as_u16() {
+            200..300 => return Outcome::Done(self.summary().into()),
+            400 | 409 | 412..=415 | 422 | 431 => Blame::Event,
+            300..400 | 401..=408 | 425 | 429 | 502.. => Blame::System,
+            _ => Blame::Unknown,
+        };
+        Outcome::Again { why: self.summary(), after: self.retry_after, blame }
     }
 }
 
-#[derive(Clone)]
-struct Connector {
-    guard: Guard,
-    tls: Arc<ClientConfig>,
-}
-
-impl Connection for Box<dyn Stream> {
-    fn connected(&self) -> Connected {
-        Connected::new()
-    }
-}
-
-impl tower_service::Service<Uri> for Connector {
-    type Response = TokioIo<Box<dyn Stream>>;
-    type Error = guard::Error;
-    type Future = BoxFuture<'static, Result<Self::Response, guard::Error>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), guard::Error>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        let Self { guard, tls } = self.clone();
-        async move {
-            let url = Url::parse(&uri.to_string());
-            let url = url.ok_or_else(|| guard::Error::NotAllowed("the address is no HTTP address".to_owned()))?;
-            let tls = Some(&tls).filter(|_| uri.scheme_str() == Some("https"));
-            tls::connect(&guard, &url.address, tls).await.map(TokioIo::new)
-        }
-        .boxed()
-    }
+/// Value of a header for HTTP Basic.
+pub(crate) fn basic(user: &str, password: &str) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
 }

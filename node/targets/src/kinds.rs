@@ -4,9 +4,13 @@ use causeway_core::bus::same_key;
 
 use crate::parameters::Parameters;
 use crate::robot::{self, Vendor};
+use crate::settings::{
+    AmqpLogin, AmqpMessage, ApiKey, Bus, Certificates, ConnectionName, DestinationName, Document, HttpEndpoint,
+    HttpMessage, KafkaMessage, KafkaServers, Limits, Login, Proxy, RedisDatabase, RedisWrite, Robot, RobotKey,
+    S3Bucket, S3Object, SearchServer, Server, SqlLogin, SqlStatement, TokenRequest, Topic,
+};
+pub use crate::settings::{Key, Use};
 use crate::{Target, auth, elasticsearch, webhook};
-
-pub use crate::webhook::METHODS;
 
 /// Parameters of the cloud's networks and roles. They are stored and returned, and have no effect.
 const IGNORED: &[&str] = &[
@@ -27,32 +31,6 @@ const IGNORED: &[&str] = &[
     "TargetType",
     "Acks",
 ];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Use {
-    Constant,
-    /// A constant that decides where secrets are sent. If it changes, they have to be given again.
-    Address,
-    /// An address that may be given as `secret:NAME`.
-    Url,
-    /// A constant that is sealed, or given as `secret:NAME`.
-    Secret,
-    /// Made from each event, in any of the four forms.
-    PerEvent,
-    Ignored,
-}
-
-#[derive(Debug)]
-pub struct Key {
-    /// With a dot at its end, it stands for all names that begin so.
-    pub name: &'static str,
-    pub aliases: &'static [&'static str],
-    pub usage: Use,
-}
-
-const fn key(name: &'static str, usage: Use, aliases: &'static [&'static str]) -> Key {
-    Key { name, aliases, usage }
-}
 
 /// Creates a target; none after a fault.
 type Open = fn(&mut Parameters) -> Option<Box<dyn Target>>;
@@ -78,7 +56,7 @@ pub struct Kind {
     pub aliases: &'static [&'static str],
     /// Parameters that a connection can hold instead of the target.
     pub shared: &'static [&'static [Key]],
-    pub own: &'static [Key],
+    pub own: &'static [&'static [Key]],
     pub driver: Driver,
 }
 
@@ -92,195 +70,94 @@ macro_rules! driver {
     }};
 }
 
-const BODY: Key = key("body", Use::PerEvent, &[]);
-const CONNECTION: Key = key("connection", Use::Address, &["InstanceId"]);
-const AUTHORITY: &[Key] = &[key("ca_certificate", Use::Address, &[])];
-const LOGIN: &[Key] = &[
-    key("username", Use::Constant, &["AccountName", "SaslUser"]),
-    key("password", Use::Secret, &["AccountPassword", "SaslPassword"]),
-];
-const SERVER: &[Key] = &[key("address", Use::Address, &["ConnectionStringAndPort"]), key("tls", Use::Address, &[])];
-const DATABASE: &[Key] = &[key("database", Use::Constant, &["DBName"])];
-const HTTP_CREDENTIALS: &[Key] = &[
-    key("api_key_name", Use::Constant, &[]),
-    key("api_key_value", Use::Secret, &[]),
-    key("token_url", Use::Address, &[]),
-    key("token_method", Use::Constant, &[]),
-    key("client_id", Use::Constant, &[]),
-    key("client_secret", Use::Secret, &[]),
-    key("token_body.", Use::Secret, &[]),
-    key("token_header.", Use::Secret, &[]),
-    key("token_query.", Use::Secret, &[]),
-];
-const STATEMENT: &[Key] = &[CONNECTION, key("statement", Use::PerEvent, &["ExecuteSQL"])];
-/// The address of a robot holds its token.
-const ROBOT: &[Key] =
-    &[key("url", Use::Secret, &[]), key("secret_key", Use::Secret, &[]), key("text", Use::PerEvent, &[]), BODY];
 const HTTP: Driver =
     Driver::Here { open: webhook::open, check: |parameters| drop(auth::Authenticated::new(parameters)) };
 
 pub const KINDS: &[Kind] = &[
-    Kind {
-        name: "rocketmq",
-        aliases: &["acs.rocketmq"],
-        shared: &[],
-        own: &[
-            key("instance", Use::Address, &["InstanceId"]),
-            key("topic", Use::Address, &[]),
-            BODY,
-            key("properties", Use::PerEvent, &[]),
-            key("keys", Use::PerEvent, &[]),
-            key("tags", Use::PerEvent, &["tag"]),
-            key("sharding_key", Use::PerEvent, &[]),
-        ],
-        driver: Driver::Rocketmq,
-    },
-    Kind {
-        name: "bus",
-        aliases: &["acs.eventbridge"],
-        shared: &[],
-        own: &[key("bus", Use::Constant, &["EventBusName"]), BODY],
-        driver: Driver::Bus,
-    },
+    Kind { name: "rocketmq", aliases: &["acs.rocketmq"], shared: &[], own: &[Topic::KEYS], driver: Driver::Rocketmq },
+    Kind { name: "bus", aliases: &["acs.eventbridge"], shared: &[], own: &[Bus::KEYS], driver: Driver::Bus },
     Kind {
         name: "http",
         aliases: &["https"],
-        shared: &[LOGIN, HTTP_CREDENTIALS, AUTHORITY],
-        own: &[
-            key("url", Use::Url, &[]),
-            key("method", Use::Constant, &[]),
-            CONNECTION,
-            key("token", Use::Secret, &[]),
-            BODY,
-            key("headers", Use::PerEvent, &[]),
-            key("query", Use::PerEvent, &[]),
-        ],
+        shared: &[Login::KEYS, ApiKey::KEYS, TokenRequest::KEYS, Certificates::KEYS, Proxy::KEYS],
+        own: &[HttpEndpoint::KEYS, ConnectionName::KEYS, HttpMessage::KEYS],
         driver: HTTP,
     },
     Kind {
         name: "destination",
         aliases: &["acs.api.destination"],
         shared: &[],
-        own: &[
-            key("destination", Use::Address, &["Name"]),
-            key("body", Use::PerEvent, &["BodyParameters"]),
-            key("headers", Use::PerEvent, &["HeaderParameters"]),
-            key("query", Use::PerEvent, &["QueryStringParameters"]),
-        ],
+        own: &[DestinationName::KEYS, HttpMessage::KEYS],
         driver: HTTP,
     },
     Kind {
         name: "dingtalk",
         aliases: &["acs.dingtalk"],
         shared: &[],
-        own: ROBOT,
+        own: &[Robot::KEYS, RobotKey::KEYS, Proxy::KEYS],
         driver: Driver::Here { open: |parameters| robot::open(Vendor::DingTalk, parameters), check: |_| {} },
     },
     Kind {
         name: "feishu",
         aliases: &["causeway.feishu", "lark"],
         shared: &[],
-        own: ROBOT,
+        own: &[Robot::KEYS, RobotKey::KEYS, Proxy::KEYS],
         driver: Driver::Here { open: |parameters| robot::open(Vendor::Feishu, parameters), check: |_| {} },
     },
     Kind {
         name: "wecom",
         aliases: &["causeway.wecom"],
         shared: &[],
-        own: &[key("url", Use::Secret, &[]), key("text", Use::PerEvent, &[]), BODY],
+        own: &[Robot::KEYS, Proxy::KEYS],
         driver: Driver::Here { open: |parameters| robot::open(Vendor::WeCom, parameters), check: |_| {} },
     },
     Kind {
         name: "elasticsearch",
         aliases: &["causeway.elasticsearch", "opensearch"],
-        shared: &[&[key("url", Use::Url, &[])], LOGIN, HTTP_CREDENTIALS, AUTHORITY],
-        own: &[
-            CONNECTION,
-            key("index", Use::PerEvent, &[]),
-            key("document_id", Use::PerEvent, &[]),
-            key("action", Use::Constant, &[]),
-            BODY,
-        ],
+        shared: &[SearchServer::KEYS, Login::KEYS, ApiKey::KEYS, TokenRequest::KEYS, Certificates::KEYS, Proxy::KEYS],
+        own: &[ConnectionName::KEYS, Document::KEYS],
         driver: Driver::Here { open: elasticsearch::open, check: elasticsearch::check },
     },
     Kind {
         name: "kafka",
         aliases: &["acs.alikafka", "ApacheKafkaSelf"],
-        shared: &[
-            &[
-                key("bootstrap_servers", Use::Address, &["Bootstraps"]),
-                key("security_protocol", Use::Address, &[]),
-                key("sasl_mechanism", Use::Address, &[]),
-            ],
-            LOGIN,
-            AUTHORITY,
-        ],
-        own: &[
-            CONNECTION,
-            key("topic", Use::Constant, &[]),
-            key("key", Use::PerEvent, &[]),
-            key("body", Use::PerEvent, &["Value"]),
-            key("headers", Use::PerEvent, &[]),
-        ],
+        shared: &[KafkaServers::KEYS, Login::KEYS, Certificates::KEYS],
+        own: &[ConnectionName::KEYS, KafkaMessage::KEYS],
         driver: driver!("kafka", kafka),
     },
     Kind {
         name: "postgresql",
         aliases: &["causeway.postgresql", "postgres"],
-        shared: &[SERVER, DATABASE, LOGIN, AUTHORITY],
-        own: STATEMENT,
+        shared: &[Server::KEYS, SqlLogin::KEYS, Certificates::KEYS],
+        own: &[ConnectionName::KEYS, SqlStatement::KEYS],
         driver: driver!("postgresql", postgresql),
     },
     Kind {
         name: "mysql",
         aliases: &["acs.rds.mysql", "mariadb"],
-        shared: &[SERVER, DATABASE, LOGIN, AUTHORITY],
-        own: STATEMENT,
+        shared: &[Server::KEYS, SqlLogin::KEYS, Certificates::KEYS],
+        own: &[ConnectionName::KEYS, SqlStatement::KEYS],
         driver: driver!("mysql", mysql),
     },
     Kind {
         name: "rabbitmq",
         aliases: &["acs.rabbitmq"],
-        shared: &[SERVER, LOGIN, AUTHORITY],
-        own: &[
-            CONNECTION,
-            key("vhost", Use::Constant, &["VirtualHostName"]),
-            key("exchange", Use::Constant, &[]),
-            key("routing_key", Use::PerEvent, &[]),
-            key("queue", Use::Constant, &["QueueName"]),
-            BODY,
-            key("message_id", Use::PerEvent, &[]),
-            key("headers", Use::PerEvent, &["Properties"]),
-        ],
+        shared: &[Server::KEYS, AmqpLogin::KEYS, Certificates::KEYS],
+        own: &[ConnectionName::KEYS, AmqpMessage::KEYS],
         driver: driver!("rabbitmq", rabbitmq),
     },
     Kind {
         name: "redis",
         aliases: &["causeway.redis"],
-        shared: &[SERVER, DATABASE, LOGIN, AUTHORITY],
-        own: &[
-            CONNECTION,
-            key("command", Use::Constant, &[]),
-            key("key", Use::PerEvent, &[]),
-            key("arguments", Use::PerEvent, &[]),
-        ],
+        shared: &[Server::KEYS, RedisDatabase::KEYS, Login::KEYS, Certificates::KEYS],
+        own: &[ConnectionName::KEYS, RedisWrite::KEYS],
         driver: driver!("redis", redis),
     },
     Kind {
         name: "s3",
         aliases: &["causeway.s3"],
-        shared: &[
-            &[
-                key("url", Use::Address, &[]),
-                key("bucket", Use::Constant, &[]),
-                key("region", Use::Constant, &[]),
-                key("addressing", Use::Constant, &[]),
-                key("access_key", Use::Constant, &[]),
-                key("secret_key", Use::Secret, &[]),
-            ],
-            AUTHORITY,
-        ],
-        own: &[CONNECTION, key("key", Use::PerEvent, &[]), BODY],
+        shared: &[S3Bucket::KEYS, Certificates::KEYS, Proxy::KEYS],
+        own: &[ConnectionName::KEYS, S3Object::KEYS],
         driver: driver!("s3", s3),
     },
 ];
@@ -306,7 +183,8 @@ impl Kind {
     /// Its parameters, and whether a connection can hold each.
     pub fn keys(&self) -> impl Iterator<Item = (&Key, bool)> {
         let shared = self.shared.iter().copied().flatten().map(|key| (key, true));
-        self.own.iter().map(|key| (key, false)).chain(shared)
+        let own = self.own.iter().copied().flatten().map(|key| (key, false));
+        own.chain(shared).chain(Limits::KEYS.iter().map(|key| (key, false)))
     }
 
     /// The parameter that is meant by a key as somebody wrote it.

@@ -3,11 +3,13 @@
 //! Every kind of target implements [`Target`]: a batch of events in, an [`Outcome`] for each one out. It neither
 //! retries nor waits; its caller does. Every connection passes the [`guard`].
 //!
-//! Reading order: [`event`], [`kinds`] (types and their parameters), [`parameters`], [`guard`], then one file for each
+//! Reading order: [`event`], [`settings`] and [`kinds`] (parameters and types), [`guard`], then one file for each
 //! kind of target.
 
 mod auth;
 mod elasticsearch;
+#[cfg(any(feature = "mysql", feature = "postgresql", feature = "rabbitmq", feature = "redis"))]
+mod endpoint;
 pub mod event;
 pub mod guard;
 mod http_client;
@@ -28,6 +30,7 @@ mod robot;
 mod s3;
 #[cfg(any(feature = "kafka", feature = "mysql", feature = "postgresql", feature = "rabbitmq", feature = "redis"))]
 mod sessions;
+pub mod settings;
 #[cfg(any(feature = "mysql", feature = "postgresql"))]
 mod sql;
 mod tls;
@@ -56,6 +59,9 @@ pub trait Target: Send + Sync {
         Duration::ZERO
     }
 
+    /// Tries the settings without delivering anything, and says what that has shown.
+    fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>>;
+
     /// Delivers events in their order, and returns the outcomes of the first ones: at least one. The others count as
     /// not tried. May be dropped at any await.
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>>;
@@ -66,21 +72,61 @@ pub trait Target: Send + Sync {
 pub enum Outcome {
     /// The target took it, with this answer.
     Done(Cow<'static, str>),
-    /// Another attempt may succeed. Counts against the retries of the event.
+    /// Another attempt may succeed.
     Again {
         why: String,
         /// Time for which the target wants no request at all.
         after: Option<Duration>,
+        blame: Blame,
     },
+    /// The system refuses the request as a whole, for its size or for one of its events. Fewer events may pass. For a
+    /// single one, this is [`Self::Never`].
+    Split(String),
     /// The event itself is at fault: no attempt will succeed.
     Never(String),
     /// The settings are at fault, so every event would fail. Costs no retry: the target waits until they are corrected.
     Blocked { code: ErrorCode, why: String },
 }
 
+/// The likely cause of a failed attempt. Decides what follows the last retry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Blame {
+    /// An outage, a quota, a demotion. There is no last retry.
+    System,
+    /// The event becomes a dead letter. Without a place for those it is tried further.
+    Unknown,
+    /// The event has failed for good.
+    Event,
+}
+
 impl Outcome {
+    /// Trouble of the system.
     pub fn again(why: impl ToString) -> Self {
-        Self::Again { why: why.to_string(), after: None }
+        Self::after(None, why)
+    }
+
+    /// Trouble of a system that may have asked for a pause.
+    pub fn after(after: Option<Duration>, why: impl ToString) -> Self {
+        Self::Again { why: why.to_string(), after, blame: Blame::System }
+    }
+
+    pub fn unclear(why: impl ToString) -> Self {
+        Self::Again { why: why.to_string(), after: None, blame: Blame::Unknown }
+    }
+
+    /// True if other events would fail too.
+    #[must_use]
+    pub fn is_trouble(&self) -> bool {
+        matches!(self, Self::Again { blame: Blame::System, .. } | Self::Blocked { .. })
+    }
+
+    /// The answer, or the reason.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        match self {
+            Self::Done(answer) => answer,
+            Self::Again { why, .. } | Self::Split(why) | Self::Never(why) | Self::Blocked { why, .. } => why,
+        }
     }
 
     pub fn blocked(why: impl ToString) -> Self {

@@ -1,43 +1,70 @@
 //! MySQL and MariaDB: one prepared statement for each event, and one transaction for each batch.
 
-use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, OptsBuilder, Params, SslOpts, Value};
+mod columns;
 
-use crate::guard::Guard;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{ClientIdentity, Conn, OptsBuilder, Params, SslOpts};
+
+use self::columns::Column;
+use crate::endpoint::Endpoint;
 use crate::parameters::Parameters;
 use crate::sessions::{self, Protocol};
-use crate::sql::{self, Database, Dialect, Failure, Login, Row, Statement};
-use crate::{Event, Outcome, Target};
+use crate::settings::{Certificates, SqlLogin};
+use crate::sql::{self, Database, Dialect, Failure, Row, Statement, Value};
+use crate::{Event, Outcome, Target, tls};
 
 const PORT: u16 = 3306;
 
+/// The errors about a time or a number that the server cannot read.
+const WRONG_VALUE: [u16; 2] = [1292, 1366];
+/// Lengths of `YYYYMMDD` and `YYYYMMDDhhmmss`.
+const DATE_DIGITS: [usize; 2] = [8, 14];
+/// Room for the head of a request, and for that of each value, in bytes.
+const HEAD_BYTES: usize = 32;
+
 struct Mysql {
-    guard: Guard,
-    login: Login,
+    server: Endpoint,
+    login: SqlLogin,
     tls: Option<SslOpts>,
-    statement: Statement,
+    statement: Arc<Statement>,
+    timeout: Duration,
 }
 
 struct Session {
     connection: Conn,
-    statement: mysql_async::Statement,
+    statement: Arc<Statement>,
+    /// Type of the column of each parameter, such as `bigint`; none for one in an expression.
+    types: Vec<Option<String>>,
+    packet_bytes: usize,
 }
 
 pub(crate) fn check(parameters: &mut Parameters) {
-    drop((Login::new(parameters, PORT), parameters.optional_tls()));
+    drop((Endpoint::new(parameters, PORT, PORT), SqlLogin::read(parameters)));
 }
 
 pub(crate) fn open(parameters: &mut Parameters) -> Option<Box<dyn Target>> {
-    let login = Login::new(parameters, PORT);
-    // The library makes its own settings. Without a certificate it trusts the public authorities that it contains.
-    let tls = parameters.optional_tls().map(|_| match parameters.optional("ca_certificate") {
-        Some(pem) => {
-            SslOpts::default().with_disable_built_in_roots(true).with_root_certs(vec![pem.into_bytes().into()])
-        }
-        None => SslOpts::default(),
-    });
-    let statement = Statement::new(parameters, Dialect::Mysql);
-    Some(sessions::target(Mysql { guard: parameters.guard.clone(), login: login?, tls, statement: statement? }))
+    let (server, login) = (Endpoint::new(parameters, PORT, PORT), SqlLogin::read(parameters));
+    let (statement, server) = (Statement::new(parameters, Dialect::Mysql)?.into(), server?);
+    let tls = server.tls.as_ref().and(Certificates::read(parameters)).map(tls_options);
+    Some(sessions::target(Mysql { server, login: login?, tls, statement, timeout: parameters.timeout }))
+}
+
+/// The library makes its own settings. Without `ca_certificate` it trusts the public authorities that it contains too.
+fn tls_options(Certificates { ca_certificate, client_certificate, client_key }: Certificates) -> SslOpts {
+    let roots = match &ca_certificate {
+        Some(text) => vec![tls::pem(text).into()],
+        None => tls::SYSTEM.iter().map(|certificate| (&**certificate).into()).collect(),
+    };
+    let identity = client_certificate
+        .zip(client_key)
+        .map(|(chain, key)| ClientIdentity::new(tls::pem(&chain).into(), tls::pem(&key).into()));
+    SslOpts::default()
+        .with_disable_built_in_roots(ca_certificate.is_some())
+        .with_root_certs(roots)
+        .with_client_identity(identity)
 }
 
 impl Protocol for Mysql {
@@ -47,7 +74,7 @@ impl Protocol for Mysql {
     const BATCH_SIZE: usize = 128;
 
     fn place(&self) -> String {
-        format!("mysql://{}/{}", self.login.address, self.login.database)
+        format!("mysql://{}/{}", self.server.address, self.login.database)
     }
 
     fn prepare(&self, event: &Event) -> Result<Row, String> {
@@ -55,8 +82,8 @@ impl Protocol for Mysql {
     }
 
     async fn connect(&self) -> Result<Session, Outcome> {
-        let Login { address, database, user, password } = &self.login;
-        let checked = vec![self.guard.choose(address).await?.ip()];
+        let (Endpoint { guard, address, .. }, SqlLogin { database, username, password }) = (&self.server, &self.login);
+        let checked = vec![guard.choose(address).await?.ip()];
         // The library takes the process's default, and panics without one if the build has two providers. This fails
         // only when there is a default already.
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -67,16 +94,31 @@ impl Protocol for Mysql {
             // Otherwise the library asks the server for a Unix socket, and connects to that.
             .prefer_socket(false)
             .db_name(Some(database))
-            .user(Some(user))
+            .user(Some(username))
             .pass(password.as_ref())
             .ssl_opts(self.tls.clone());
-        let mut connection = Conn::new(options).await.map_err(judge)?;
-        let statement = connection.prep(self.statement.sql.as_str()).await.map_err(|error| match judge(error) {
-            // Preparing involves no event.
-            Outcome::Never(why) => Outcome::blocked(why),
-            other => other,
-        })?;
-        Ok(Session { connection, statement })
+        let session = async {
+            let mut connection = Conn::new(options).await?;
+            // A server that is not strict cuts values in silence. A waiting one does not notice a client that is gone.
+            let seconds = self.timeout.as_secs();
+            let settings = format!(
+                "SET sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES'), lock_wait_timeout = {seconds}, \
+                 innodb_lock_wait_timeout = {seconds} /*M!100101 , max_statement_time = {seconds} */"
+            );
+            connection.query_drop(settings).await?;
+            connection.prep(self.statement.sql(|_| "?".to_owned())).await?;
+            let packet_bytes = variable(&mut connection, "max_allowed_packet").await?.parse().unwrap_or(usize::MAX);
+            let types = column_types(&mut connection, &self.statement).await?;
+            Ok(Session { connection, statement: Arc::clone(&self.statement), types, packet_bytes })
+        };
+        session.await.map_err(|error| sql::without_event(judge(error)))
+    }
+
+    async fn test(&self, mut session: Session) -> Result<&'static str, Outcome> {
+        match &*variable(&mut session.connection, "read_only").await.map_err(judge)? {
+            "0" | "OFF" => Ok("the server accepts the login, and can prepare the statement"),
+            _ => Err(Outcome::again("the server is read-only")),
+        }
     }
 
     async fn send(&self, session: &mut Session, rows: &[Row]) -> Result<Vec<Outcome>, Outcome> {
@@ -84,19 +126,141 @@ impl Protocol for Mysql {
     }
 }
 
-impl Database for Session {
-    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
-        let failed = |row, error| Failure { row, outcome: judge(error) };
-        self.connection.query_drop("BEGIN").await.map_err(|error| failed(None, error))?;
-        for (number, row) in rows.iter().enumerate() {
-            let values: Vec<Value> = row.iter().map(|value| Value::from(value.as_deref())).collect();
-            let values = if values.is_empty() { Params::Empty } else { Params::Positional(values) };
-            if let Err(error) = self.connection.exec_drop(&self.statement, values).await {
-                self.connection.query_drop("ROLLBACK").await.map_err(|error| failed(None, error))?;
-                return Err(failed(Some(number), error));
+fn text_at(row: &mysql_async::Row, index: usize) -> String {
+    row.get_opt(index).and_then(Result::ok).unwrap_or_default()
+}
+
+async fn variable(connection: &mut Conn, name: &str) -> mysql_async::Result<String> {
+    Ok(connection.query_first(format!("SELECT @@{name}")).await?.map(|row| text_at(&row, 0)).unwrap_or_default())
+}
+
+async fn show(connection: &mut Conn, what: &str, table: &str) -> mysql_async::Result<Vec<mysql_async::Row>> {
+    match connection.query(format!("SHOW {what} {table}")).await {
+        // The statement names no table, or the user may not see it.
+        Err(mysql_async::Error::Server(refusal)) if refusal.state.starts_with("42") => Ok(Vec::new()),
+        rows => rows,
+    }
+}
+
+/// A column that is not found counts as text: a number that is compared with text would be rounded.
+async fn column_types(connection: &mut Conn, statement: &Statement) -> mysql_async::Result<Vec<Option<String>>> {
+    let (table, columns) = columns::of(statement);
+    let rows = show(connection, "COLUMNS FROM", &table).await?;
+    let definition: String =
+        show(connection, "CREATE TABLE", &table).await?.iter().map(|row| text_at(row, 1)).collect();
+    let type_of = |column| {
+        let row = match column? {
+            Column::Named(name) => rows.iter().find(|row| text_at(row, 0).to_lowercase() == name),
+            Column::At(index) => rows.get(index),
+        };
+        match row {
+            None => Some("text".to_owned()),
+            // MariaDB's JSON is text with this check.
+            Some(row) if definition.contains(&format!("json_valid(`{}`)", text_at(row, 0))) => Some("json".to_owned()),
+            Some(row) => text_at(row, 1).split(['(', ' ']).next().map(str::to_owned),
+        }
+    };
+    Ok(columns.into_iter().map(type_of).collect())
+}
+
+/// The marker and the text that stand for a value in a column of a type. The server would calculate with a bare text
+/// as with a floating-point number, and round a fraction for a column of integers.
+fn convert(value: &Value, column: Option<&str>) -> Result<(String, Vec<u8>), Outcome> {
+    let plain = |text: String| ("?".to_owned(), text);
+    let exact = |text: String| {
+        let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+        (scale <= 30 && text.len() <= 65).then(|| (format!("CAST(? AS DECIMAL(65,{scale}))"), text))
+    };
+    let is_integer = matches!(column, Some("tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "bit"));
+    let converted = match (column, value) {
+        (_, Value::Bool(truth)) if is_integer => exact(u8::from(*truth).to_string()),
+        _ if is_integer => match value.decimal() {
+            Some(number) if number.contains('.') => return Err(Outcome::Never(format!("{number} is no integer"))),
+            number => number.and_then(exact),
+        },
+        // The server would read days or seconds since 1970 as the digits of a date.
+        (Some("date" | "datetime" | "timestamp"), Value::Number(text))
+            if !DATE_DIGITS.contains(&text.find('.').unwrap_or(text.len())) =>
+        {
+            return Err(Outcome::Never(format!("{text} is no time: convert it, for example with FROM_UNIXTIME")));
+        }
+        (None, Value::Number(text)) if !text.contains(['e', 'E']) => exact(text.clone()),
+        (Some("datetime"), _) => value.time().map(|time| plain(time.naive_utc().to_string())),
+        (Some("timestamp"), _) => {
+            value.time().map(|time| ("CONVERT_TZ(?, '+00:00', @@time_zone)".to_owned(), time.naive_utc().to_string()))
+        }
+        (Some("date"), _) => value.time().map(|time| plain(time.date_naive().to_string())),
+        (Some("json"), _) => value.json_string().map(plain),
+        _ => None,
+    };
+    Ok(converted.map_or_else(|| ("?".to_owned(), value.bytes().to_vec()), |(marker, text)| (marker, text.into())))
+}
+
+impl Session {
+    /// Times and truth values in expressions are text, because a statement may take them apart. With `as_typed` they
+    /// are written as for a `DATETIME` and a `BOOLEAN`.
+    fn bind(&self, row: &Row, as_typed: bool) -> Result<(String, Params), Outcome> {
+        let (mut markers, mut values, mut bytes) = (Vec::new(), Vec::new(), HEAD_BYTES);
+        for (index, (value, quoted)) in row.iter().zip(&self.statement.markers).enumerate() {
+            let assumed = match value.as_ref().filter(|_| as_typed) {
+                Some(Value::Bool(_)) => Some("tinyint"),
+                Some(value) if value.time().is_some() => Some("datetime"),
+                _ => quoted.first().map(|_| "text"),
+            };
+            let column = self.types.get(index).and_then(Option::as_deref).or(assumed);
+            let (marker, value) = value.as_ref().map(|value| convert(value, column)).transpose()?.unzip();
+            bytes += value.as_ref().map_or(0, Vec::len) + HEAD_BYTES;
+            markers.push(marker);
+            values.push(mysql_async::Value::from(value));
+        }
+        // The server would close the connection, which looks like an outage.
+        if bytes > self.packet_bytes {
+            return Err(Outcome::Never(format!(
+                "the row has {bytes} bytes, and max_allowed_packet is {}",
+                self.packet_bytes
+            )));
+        }
+        let sql = self.statement.sql(|index| markers.get(index).cloned().flatten().unwrap_or_else(|| "?".to_owned()));
+        Ok((sql, if values.is_empty() { Params::Empty } else { Params::Positional(values) }))
+    }
+
+    /// A row fails only by the present types of its columns: the table may have been altered.
+    async fn execute(&mut self, row: &Row) -> Result<(), Outcome> {
+        let result = self.execute_with_known_types(row).await;
+        if matches!(result, Err(Outcome::Never(_))) {
+            let types = column_types(&mut self.connection, &self.statement).await;
+            let types = types.map_err(|error| sql::without_event(judge(error)))?;
+            if types != self.types {
+                self.types = types;
+                return self.execute_with_known_types(row).await;
             }
         }
-        self.connection.query_drop("COMMIT").await.map_err(|error| failed(None, error))
+        result
+    }
+
+    async fn execute_with_known_types(&mut self, row: &Row) -> Result<(), Outcome> {
+        let (sql, values) = self.bind(row, false)?;
+        match self.connection.exec_drop(sql, values).await {
+            Err(mysql_async::Error::Server(refusal)) if WRONG_VALUE.contains(&refusal.code) => {
+                let (sql, values) = self.bind(row, true)?;
+                self.connection.exec_drop(sql, values).await.map_err(judge)
+            }
+            result => result.map_err(judge),
+        }
+    }
+}
+
+impl Database for Session {
+    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
+        let failed = |error| Failure { row: None, outcome: judge(error) };
+        self.connection.query_drop("BEGIN").await.map_err(failed)?;
+        for (number, row) in rows.iter().enumerate() {
+            if let Err(outcome) = self.execute(row).await {
+                self.connection.query_drop("ROLLBACK").await.map_err(failed)?;
+                return Err(Failure { row: Some(number), outcome });
+            }
+        }
+        self.connection.query_drop("COMMIT").await.map_err(failed)
     }
 }
 
@@ -105,8 +269,10 @@ fn judge(error: mysql_async::Error) -> Outcome {
         mysql_async::Error::Server(refusal) => {
             let why = format!("[{}]{}", refusal.code, refusal.message);
             match refusal.code {
-                // Truncated data, a wrong value and a violated check, whose states are general ones.
-                1265 | 1366 | 3819 => Outcome::Never(why),
+                // A large row, truncated data, a wrong value and a violated check, whose states are general ones.
+                1118 | 1265 | 1300 | 1366 | 3819 => Outcome::Never(why),
+                // AUTO_INCREMENT is at its end.
+                167 => Outcome::again(why),
                 _ => sql::judge(&refusal.state, why),
             }
         }

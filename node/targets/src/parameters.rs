@@ -2,16 +2,16 @@
 //!
 //! A fault never repeats a value, because that may be a secret.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_rules::json::Json;
 use causeway_rules::transform::{Expression, FieldSpecification};
 use http::Uri;
-use rustls::ClientConfig;
 use zeroize::Zeroizing;
 
+use crate::Event;
 use crate::guard::{Address, Guard};
-use crate::tls;
 
 /// One parameter.
 pub struct Value {
@@ -32,13 +32,17 @@ pub struct Fault {
 pub struct Parameters {
     values: Vec<Value>,
     pub guard: Guard,
+    /// False for a target that an earlier release has created: it tells events apart by their ids alone.
+    pub keyed_by_source: bool,
+    /// Time after which the caller gives an attempt up.
+    pub timeout: Duration,
     pub faults: Vec<Fault>,
 }
 
 impl Parameters {
     #[must_use]
     pub fn new(values: Vec<Value>, guard: Guard) -> Self {
-        Self { values, guard, faults: Vec::new() }
+        Self { values, guard, keyed_by_source: false, timeout: Duration::from_secs(30), faults: Vec::new() }
     }
 
     pub fn refuse(&mut self, parameter: &str, message: impl Into<String>) {
@@ -69,9 +73,14 @@ impl Parameters {
         self.specification(name)?.value.map(str::to_owned)
     }
 
+    /// A value that must be there.
+    pub fn required<T>(&mut self, name: &str, value: Option<T>) -> Option<T> {
+        self.checked(name, value, "it is missing")
+    }
+
     /// A constant that must be there.
     pub fn text(&mut self, name: &str) -> Option<String> {
-        self.checked(name, self.optional(name), "it is missing")
+        self.required(name, self.optional(name))
     }
 
     /// One of some words, in any case; the first one if the parameter is missing.
@@ -104,32 +113,39 @@ impl Parameters {
         }
     }
 
-    /// Like [`Self::expression`], for one that must be there.
-    pub fn required_expression(&mut self, name: &str) -> Option<Expression> {
-        self.checked(name, self.specification(name).map(drop), "it is missing")?;
-        self.expression(name)
-    }
-
     /// Like [`Self::expression`]; the whole event if it is missing.
     pub fn body(&mut self, name: &str) -> Expression {
         self.expression(name).unwrap_or_else(Expression::original)
     }
 
+    /// Refuses an object or array whose constant parts would fail every event. `render` is the step that would fail.
+    pub(crate) fn try_out<T>(
+        &mut self,
+        name: &str,
+        expression: Option<&Expression>,
+        render: impl FnOnce(&Event, &Expression) -> Result<T, String>,
+    ) {
+        let sample = expression.and_then(|expression| {
+            let text = expression.texts()?.join("0");
+            let is_whole =
+                expression.constant().is_some() || (text.starts_with(['{', '[']) && Json::parse(&text).is_ok());
+            let constant = FieldSpecification { form: Some("CONSTANT"), value: Some(&text), template: None };
+            Expression::compile(&constant).ok().filter(|_| is_whole)
+        });
+        if let Some((event, sample)) = Event::read(br#"{"id":"0"}"#).ok().zip(sample)
+            && let Err(why) = render(&event, &sample)
+        {
+            self.refuse(name, why);
+        }
+    }
+
     /// Hosts and ports, separated by commas, which the allow-list must not rule out.
-    pub fn addresses(&mut self, name: &str, default_port: u16) -> Option<Vec<Address>> {
-        let text = self.text(name)?;
+    pub fn addresses(&mut self, name: &str, text: &str, default_port: u16) -> Option<Vec<Address>> {
         let parts = text.split([',', ';']).filter(|part| !part.trim().is_empty());
         let addresses: Option<Vec<Address>> = parts.map(|part| Address::parse(part, default_port)).collect();
         let addresses = self.checked(name, addresses.filter(|all| !all.is_empty()), "write HOST:PORT")?;
         addresses.iter().for_each(|address| self.expect_allowed(name, address));
         Some(addresses)
-    }
-
-    /// Like [`Self::addresses`], for a single one.
-    pub fn address(&mut self, name: &str, default_port: u16) -> Option<Address> {
-        let mut addresses = self.addresses(name, default_port)?;
-        let only = addresses.pop().filter(|_| addresses.is_empty());
-        self.checked(name, only, "write one HOST:PORT")
     }
 
     /// An HTTP address, which the allow-list must not rule out.
@@ -146,18 +162,6 @@ impl Parameters {
             let (code, parameter) = (ErrorCode::DestinationNotAllowed, name.to_owned());
             self.faults.push(Fault { code, parameter, message: error.to_string() });
         }
-    }
-
-    /// Settings for TLS that trust `ca_certificate`, or else the authorities of the system.
-    pub fn tls(&mut self) -> Option<Arc<ClientConfig>> {
-        let settings = tls::settings(self.optional("ca_certificate").as_deref());
-        self.checked("ca_certificate", settings, "write the certificate of an authority as PEM")
-    }
-
-    /// Like [`Self::tls`], for a protocol that speaks it only on request: with `tls` or a `ca_certificate`.
-    pub fn optional_tls(&mut self) -> Option<Arc<ClientConfig>> {
-        let is_wanted = self.choice("tls", &["false", "true"]) == Some("true");
-        if is_wanted || self.optional("ca_certificate").is_some() { self.tls() } else { None }
     }
 }
 

@@ -1,64 +1,48 @@
 //! Redis: one command for each event, pipelined. Its name is a constant, and values never become part of a text.
 
-use std::sync::Arc;
-
-use causeway_rules::json::Json;
-use causeway_rules::transform::Expression;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, Pipeline, RedisConnectionInfo, RedisError, Value};
-use rustls::ClientConfig;
 
-use crate::guard::{Address, Guard};
+use crate::endpoint::Endpoint;
 use crate::parameters::Parameters;
 use crate::sessions::{self, Protocol};
+use crate::settings::{Login, RedisCommand, RedisDatabase, RedisWrite};
 use crate::{Event, Outcome, Target, tls};
 
-/// Commands that write data. Others could run scripts from events, change the server or block the connection.
-const COMMANDS: &[&str] = &[
-    "XADD", "RPUSH", "LPUSH", "PUBLISH", "SET", "SETEX", "DEL", "UNLINK", "EXPIRE", "INCR", "INCRBY", "HSET", "HDEL",
-    "HINCRBY", "SADD", "SREM", "ZADD", "ZINCRBY", "ZREM", "PFADD", "GEOADD",
+/// Parts of the errors about an argument. They have no code but `ERR`, which proxies use for their outages too.
+const WRONG_VALUES: [&str; 8] = [
+    "not an integer",
+    "not a valid float",
+    "would overflow",
+    "invalid expire time",
+    "Invalid stream ID",
+    "ID specified in XADD",
+    "invalid longitude",
+    "exceeds maximum allowed size",
 ];
 
-struct Server {
-    guard: Guard,
-    address: Address,
-    login: RedisConnectionInfo,
-    tls: Option<Arc<ClientConfig>>,
-}
-
 struct Redis {
-    server: Server,
-    command: &'static str,
-    key: Expression,
-    /// A JSON array; without it the only further argument is the event.
-    arguments: Option<Expression>,
+    server: Endpoint,
+    login: RedisConnectionInfo,
+    write: RedisWrite,
 }
 
 pub(crate) fn check(parameters: &mut Parameters) {
-    drop(Server::new(parameters));
+    drop(server(parameters));
 }
 
 pub(crate) fn open(parameters: &mut Parameters) -> Option<Box<dyn Target>> {
-    let server = Server::new(parameters);
-    let command = parameters.text("command").and_then(|_| parameters.choice("command", COMMANDS));
-    let (key, arguments) = (parameters.required_expression("key"), parameters.expression("arguments"));
-    Some(sessions::target(Redis { server: server?, command: command?, key: key?, arguments }))
+    let (server, write) = (server(parameters), RedisWrite::read(parameters)?);
+    parameters.try_out("arguments", write.arguments.as_ref(), Event::render_list);
+    server.map(|(server, login)| sessions::target(Redis { server, login, write }))
 }
 
-impl Server {
-    fn new(parameters: &mut Parameters) -> Option<Self> {
-        let (address, tls) = (parameters.address("address", 6379), parameters.optional_tls());
-        let database = parameters.optional("database").map_or(Some(0), |text| text.trim().parse::<u16>().ok());
-        let database = parameters.checked("database", database, "write the number of a database")?;
-        let mut login = RedisConnectionInfo::default().set_db(database.into());
-        if let Some(user) = parameters.optional("username") {
-            login = login.set_username(user);
-        }
-        if let Some(password) = parameters.optional("password") {
-            login = login.set_password(password);
-        }
-        Some(Self { guard: parameters.guard.clone(), address: address?, login, tls })
-    }
+fn server(parameters: &mut Parameters) -> Option<(Endpoint, RedisConnectionInfo)> {
+    let (server, Login { username, password }) = (Endpoint::new(parameters, 6379, 6379), Login::read(parameters)?);
+    let login = RedisConnectionInfo::default()
+        .set_db(RedisDatabase::read(parameters)?.database.map_or(0, |number| number.0.into()));
+    let login = username.into_iter().fold(login, RedisConnectionInfo::set_username);
+    Some((server?, password.into_iter().fold(login, RedisConnectionInfo::set_password)))
 }
 
 impl Protocol for Redis {
@@ -72,28 +56,38 @@ impl Protocol for Redis {
     }
 
     fn prepare(&self, event: &Event) -> Result<Cmd, String> {
-        let mut command = redis::cmd(self.command);
-        command.arg(event.render_optional(Some(&self.key))?.ok_or("the key is empty for this event")?);
-        match &self.arguments {
-            None if self.command == "XADD" => command.arg(&["*", "event", event.text()]),
+        let mut command = redis::cmd(self.write.command.word());
+        command.arg(
+            &*Some(event.render_bytes(&self.write.key)?)
+                .filter(|key| !key.is_empty())
+                .ok_or("the key is empty for this event")?,
+        );
+        match &self.write.arguments {
+            None if self.write.command == RedisCommand::Xadd => command.arg(&["*", "event", event.text()]),
             None => command.arg(event.text()),
             Some(arguments) => {
-                let Ok(Json::Array(arguments)) = Json::parse(&event.render(arguments)?) else {
-                    return Err("the arguments are no JSON array".to_owned());
-                };
-                arguments.iter().fold(&mut command, |command, argument| command.arg(&*argument.to_text()))
+                event.render_list(arguments)?.iter().fold(&mut command, |command, argument| command.arg(&**argument))
             }
         };
         Ok(command)
     }
 
+    async fn test(&self, (mut connection, _driver): Self::Session) -> Result<&'static str, Outcome> {
+        match redis::cmd("INFO").arg("replication").query_async::<String>(&mut connection).await {
+            Ok(info) if info.contains("role:slave") => Err(Outcome::again("the server is read-only")),
+            // Proxies and limited users lack the command.
+            Err(error) if !matches!(error.code(), Some("ERR" | "NOPERM")) => Err(failed(error)),
+            _ => Ok("the server accepts the login"),
+        }
+    }
+
     async fn connect(&self) -> Result<Self::Session, Outcome> {
-        let Server { guard, address, login, tls } = &self.server;
-        let stream = tls::connect(guard, address, tls.as_ref()).await?;
+        let Endpoint { guard, address, tls } = &self.server;
+        let stream = tls::secure(guard.connect(address).await?, address, tls.as_ref()).await?;
         // The caller limits the time of a delivery.
         let config = AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(None);
         let (connection, driver) =
-            MultiplexedConnection::new_with_config(login, stream, config).await.map_err(failed)?;
+            MultiplexedConnection::new_with_config(&self.login, stream, config).await.map_err(failed)?;
         Ok((connection, sessions::Driver::spawn(driver)))
     }
 
@@ -121,7 +115,20 @@ fn judge(code: &str, details: &str) -> Outcome {
     match code {
         "NOAUTH" | "NOPERM" | "WRONGPASS" => Outcome::blocked(why),
         "MOVED" | "ASK" => Outcome::blocked(format!("{why}: Redis Cluster needs a proxy in front")),
-        "ERR" | "WRONGTYPE" => Outcome::Never(why),
+        "WRONGTYPE" => Outcome::Never(why),
+        "ERR" if WRONG_VALUES.iter().any(|known| details.contains(known)) => Outcome::Never(why),
+        "ERR" if details.starts_with("wrong number") || details.starts_with("syntax") => Outcome::unclear(why),
         _ => Outcome::again(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_error_about_a_value_fails_its_event() {
+        assert!(judge("ERR", "Connection refused").is_trouble(), "a proxy without its server");
+        assert!(matches!(judge("ERR", "value is not an integer or out of range"), Outcome::Never(_)));
     }
 }

@@ -18,7 +18,7 @@ use sha2::Sha256;
 
 use crate::http_client::{HttpClient, HttpRequest};
 use crate::parameters::{Parameters, Url};
-use crate::{Event, Outcome, Target};
+use crate::{Event, Outcome, Target, settings};
 
 /// Maximum size of a request to any of them, in bytes.
 const MAXIMUM_BYTES: usize = 20 * 1024;
@@ -45,14 +45,15 @@ struct Robot {
 }
 
 pub(crate) fn open(vendor: Vendor, parameters: &mut Parameters) -> Option<Box<dyn Target>> {
-    let url = parameters.url("url");
-    let content = match (parameters.specification("body").is_some(), parameters.specification("text").is_some()) {
-        (true, false) => parameters.expression("body").map(Content::Message),
-        (false, true) => parameters.expression("text").map(Content::Text),
+    let (client, secret) = (HttpClient::new(parameters), settings::RobotKey::read(parameters)?.secret_key);
+    let settings::Robot { url, text, body, .. } = settings::Robot::read(parameters)?;
+    let content = match (body, text) {
+        (Some(body), None) => Some(Content::Message(body)),
+        (None, Some(text)) => Some(Content::Text(text)),
         _ => parameters.checked("text", None, "give either text, or body with the JSON of a message"),
     };
-    let (client, secret) = (HttpClient::new(parameters), parameters.optional("secret_key"));
-    Some(Box::new(Robot { vendor, client: client?, url: url?, secret, content: content? }))
+
+    Some(Box::new(Robot { vendor, client: client?, url, secret, content: content? }))
 }
 
 impl Robot {
@@ -101,7 +102,7 @@ impl Robot {
                 Ok(judge(self.vendor, code, message))
             }
             None if response.status.is_success() => Err(Outcome::again("the answer is not that of a robot")),
-            _ => Ok(response.outcome()),
+            _ => Err(Outcome::after(response.retry_after, response.summary())),
         }
     }
 }
@@ -111,17 +112,20 @@ fn judge(vendor: Vendor, code: i64, message: &str) -> Outcome {
     let lacks_keyword = message.contains("keyword") || message.contains("关键词");
     match (vendor, code) {
         (_, 0) => Outcome::Done(why.into()),
-        (_, -1) => Outcome::again(why),
-        (Vendor::DingTalk, 130_101 | 410_100) => Outcome::Again { why, after: Some(Duration::from_secs(600)) },
-        (Vendor::Feishu, 11_232) | (Vendor::WeCom, 45_009) => {
-            Outcome::Again { why, after: Some(Duration::from_secs(60)) }
+        (Vendor::DingTalk, 130_101 | 410_100) => Outcome::after(Some(Duration::from_secs(600)), why),
+        (Vendor::DingTalk, 660_026) | (Vendor::Feishu, 11_232) | (Vendor::WeCom, 45_009) => {
+            Outcome::after(Some(Duration::from_secs(60)), why)
         }
         // A wrong signature, address of the sender or token, or a robot that was switched off.
         (Vendor::DingTalk, 310_000) if !lacks_keyword => Outcome::blocked(why),
         (Vendor::DingTalk, 300_001 | 300_005 | 400_013 | 400_101 | 400_102 | 400_106)
         | (Vendor::Feishu, 19_001 | 19_007 | 19_021 | 19_022)
         | (Vendor::WeCom, 93_000 | 93_004) => Outcome::blocked(why),
-        _ => Outcome::Never(why),
+        // A missing keyword, or a message that is malformed, empty, too long or forbidden.
+        (Vendor::DingTalk, 310_000 | 40_035 | 400_105 | 430_101..=430_104)
+        | (Vendor::Feishu, 19_002 | 19_024)
+        | (Vendor::WeCom, 40_008 | 40_058 | 44_004 | 45_002) => Outcome::Never(why),
+        _ => Outcome::again(why),
     }
 }
 
@@ -139,6 +143,10 @@ impl Target for Robot {
     /// 20 messages a minute; for Feishu 100. A little less, because requests do not arrive evenly.
     fn interval(&self) -> Duration {
         Duration::from_millis(if self.vendor == Vendor::Feishu { 620 } else { 3_100 })
+    }
+
+    fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>> {
+        self.client.reach(&self.url.uri).boxed()
     }
 
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {

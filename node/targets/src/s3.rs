@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use causeway_rules::transform::Expression;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::Method;
+use md5::{Digest, Md5};
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 
-use crate::http_client::{HttpClient, HttpRequest};
+use crate::http_client::{HttpClient, HttpRequest, HttpResponse};
 use crate::parameters::{Parameters, Url};
+use crate::settings::{Addressing, Body, S3Bucket, S3Object};
 use crate::{Event, Outcome, Target};
 
 /// Time for which a signed request is valid.
@@ -34,61 +38,105 @@ pub(crate) fn check(parameters: &mut Parameters) {
 }
 
 pub(crate) fn open(parameters: &mut Parameters) -> Option<Box<dyn Target>> {
-    let (storage, key, body) =
-        (Storage::new(parameters), parameters.required_expression("key"), parameters.body("body"));
-    Some(Box::new(S3 { storage: storage?, key: key?, body }))
+    let (storage, S3Object { key, body: Body(body) }) = (Storage::new(parameters), S3Object::read(parameters)?);
+    if key.texts().is_some_and(|texts| !is_key(&texts.join("0"))) {
+        parameters.refuse("key", key_rule());
+    }
+    Some(Box::new(S3 { storage: storage?, key, body }))
+}
+
+/// Other steps would leave the folder that the template names, or the bucket.
+fn is_key(key: &str) -> bool {
+    key.len() <= MAXIMUM_KEY_BYTES && !key.split(['/', '\\']).any(|step| ["", ".", ".."].contains(&step))
+}
+
+fn key_rule() -> String {
+    format!("a key has at most {MAXIMUM_KEY_BYTES} bytes, and no part that is empty or only one or two dots")
 }
 
 impl Storage {
     fn new(parameters: &mut Parameters) -> Option<Self> {
-        let (url, name) = (parameters.url("url"), parameters.text("bucket"));
-        let (key, secret) = (parameters.text("access_key"), parameters.text("secret_key"));
-        let region = parameters.optional("region").unwrap_or_else(|| "us-east-1".to_owned());
-        let style = parameters.choice("addressing", &["path", "host"]);
-        let style = if style == Some("host") { UrlStyle::VirtualHost } else { UrlStyle::Path };
         let client = HttpClient::new(parameters);
+        let S3Bucket { url, bucket, region, addressing, access_key, secret_key, session_token } =
+            S3Bucket::read(parameters)?;
+        let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+        let style = if addressing == Some(Addressing::Host) { UrlStyle::VirtualHost } else { UrlStyle::Path };
+        let credentials = match session_token {
+            Some(token) => Credentials::new_with_token(access_key, secret_key, token),
+            None => Credentials::new(access_key, secret_key),
+        };
         let is_plain = |name: &String| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-        let (url, name) = (url?, Some(name?).filter(is_plain));
+        let name = Some(bucket).filter(is_plain);
         let bucket = name.and_then(|name| Bucket::new(url.uri.to_string().parse().ok()?, style, name, region).ok());
         let bucket = parameters.checked("bucket", bucket, "write the name of a bucket")?;
-        Some(Self { client: client?, url, bucket, credentials: Credentials::new(key?, secret?) })
+        Some(Self { client: client?, url, bucket, credentials })
     }
 }
 
 impl S3 {
     fn request(&self, event: &Event) -> Result<HttpRequest, String> {
         let key = event.render(&self.key)?;
-        // Such steps would leave the folder that the template names, or the bucket.
-        if key.len() > MAXIMUM_KEY_BYTES || key.split(['/', '\\']).any(|step| ["", ".", ".."].contains(&step)) {
-            return Err(format!(
-                "a key has at most {MAXIMUM_KEY_BYTES} bytes, and no part that is empty, . or ..: {key:?}"
-            ));
+        if !is_key(&key) {
+            return Err(format!("{}: {key:?}", key_rule()));
         }
         let Storage { bucket, credentials, .. } = &self.storage;
-        let signed = bucket.put_object(Some(credentials), &key).sign(VALIDITY);
-        let uri = signed.as_str().parse().map_err(|_| "the key does not fit into an address")?;
-        let is_event = self.body == Expression::original();
-        let content_type = if is_event { "application/cloudevents+json" } else { "application/octet-stream" };
-        Ok(HttpRequest::new(Method::PUT, uri, content_type, event.render_bytes(&self.body)?))
+        let body = event.render_bytes(&self.body)?;
+        // A bucket with Object Lock demands a checksum.
+        let checksum = STANDARD.encode(Md5::digest(&body));
+        let mut action = bucket.put_object(Some(credentials), &key);
+        action.headers_mut().insert("content-md5", &checksum);
+        let uri = action.sign(VALIDITY).as_str().parse().map_err(|_| "the key does not fit into an address")?;
+        let mut request = HttpRequest::new(Method::PUT, uri, "application/octet-stream", body);
+        request.set_header("content-md5", &checksum)?;
+        request.set_header("content-type", &event.content_type(&self.body, &request.body))?;
+        Ok(HttpRequest { is_status_enough: true, ..request })
     }
 
     async fn push(&self, event: &Event) -> Result<Outcome, Outcome> {
-        let response = self.storage.client.send(self.request(event).map_err(Outcome::Never)?).await?;
-        // The rest of an error repeats the signed request.
-        let body = String::from_utf8_lossy(&response.body);
-        let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).unwrap_or_default().0;
-        let why = format!("[{}]{code}", response.status.as_u16());
-        Ok(match response.status.as_u16() {
-            200..=299 => response.outcome(),
-            301 | 401 | 403 | 404 => Outcome::blocked(why),
-            _ => Outcome::Again { why, after: response.retry_after },
-        })
+        Ok(judge(&self.storage.client.send(self.request(event).map_err(Outcome::Never)?).await?))
+    }
+}
+
+/// The rest of an error repeats the signed request.
+fn code(response: &HttpResponse) -> &str {
+    let body = str::from_utf8(&response.body).unwrap_or_default();
+    body.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).unwrap_or_default().0
+}
+
+fn judge(response: &HttpResponse) -> Outcome {
+    let why = format!("[{}]{}", response.status.as_u16(), code(response));
+    match (response.status.as_u16(), code(response)) {
+        (200..=299, _) => response.outcome(),
+        (413, _) | (_, "EntityTooLarge" | "KeyTooLongError" | "InvalidObjectName" | "XMinioInvalidObjectName") => {
+            Outcome::Never(why)
+        }
+        (301 | 400..=404, _) => Outcome::blocked(why),
+        _ => Outcome::after(response.retry_after, why),
     }
 }
 
 impl Target for S3 {
     fn place(&self) -> String {
         format!("{}/{}", self.storage.url.origin(), self.storage.bucket.name())
+    }
+
+    fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>> {
+        async {
+            let Storage { client, bucket, credentials, .. } = &self.storage;
+            let uri = bucket
+                .get_object(Some(credentials), "causeway-test")
+                .sign(VALIDITY)
+                .as_str()
+                .parse()
+                .map_err(Outcome::blocked)?;
+            let response = client.send(HttpRequest::new(Method::GET, uri, "application/octet-stream", "")).await?;
+            match (response.status.as_u16(), code(&response)) {
+                (200, _) | (_, "NoSuchKey") => Ok("the server accepts the login, and has the bucket"),
+                (_, "AccessDenied") => Ok("the server answers; this user may not read, so the login is not confirmed"),
+                _ => Err(judge(&response)),
+            }
+        }
+        .boxed()
     }
 
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {

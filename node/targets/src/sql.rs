@@ -1,18 +1,24 @@
 //! SQL statements whose values are bound, never pasted: an event cannot change what a statement does.
 //!
 //! EventBridge fills its templates as text, so people write `'${name}'`. Such a string becomes one parameter, with the
-//! constant text in it. A placeholder without quotes is a parameter too, and NULL if it has no value.
+//! constant text in it. A placeholder that stands alone is NULL if it has no value, with or without quotes.
 
+mod value;
+
+use std::cell::LazyCell;
 use std::fmt::Write as _;
 
+use causeway_rules::path::Path;
 use causeway_rules::transform::Expression;
 
-use crate::guard::Address;
 use crate::parameters::Parameters;
+use crate::settings::SqlStatement;
 use crate::{Event, Outcome};
 
+pub(crate) use self::value::Value;
+
 /// Values of the parameters of a statement; none for NULL.
-pub(crate) type Row = Vec<Option<String>>;
+pub(crate) type Row = Vec<Option<Value>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialect {
@@ -21,27 +27,16 @@ pub(crate) enum Dialect {
     Postgresql,
 }
 
-/// Address and login of a database.
-pub(crate) struct Login {
-    pub(crate) address: Address,
-    pub(crate) database: String,
-    pub(crate) user: String,
-    pub(crate) password: Option<String>,
-}
-
-impl Login {
-    pub(crate) fn new(parameters: &mut Parameters, default_port: u16) -> Option<Self> {
-        let address = parameters.address("address", default_port);
-        let (database, user) = (parameters.text("database"), parameters.text("username"));
-        Some(Self { address: address?, database: database?, user: user?, password: parameters.optional("password") })
-    }
-}
-
 pub(crate) struct Statement {
-    /// With the markers of its dialect.
-    pub(crate) sql: String,
+    /// The SQL before each marker, and after the last one.
+    before: Vec<String>,
+    end: String,
     /// For each marker, the constant text around the placeholders in its string; empty for one without quotes.
-    markers: Vec<Vec<String>>,
+    pub(crate) markers: Vec<Vec<String>>,
+    /// For each placeholder, the path whose value it takes unchanged.
+    paths: Vec<Option<Path>>,
+    /// True if the statement decodes base64 itself, so that it wants bytes in that form.
+    decodes: bool,
     template: Expression,
 }
 
@@ -56,20 +51,24 @@ enum Inside {
 
 impl Statement {
     pub(crate) fn new(parameters: &mut Parameters, dialect: Dialect) -> Option<Self> {
-        let template = parameters.required_expression("statement")?;
+        let template = SqlStatement::read(parameters)?.statement;
         Self::compile(template, dialect).map_err(|why| parameters.refuse("statement", why)).ok()
     }
 
-    fn compile(template: Expression, dialect: Dialect) -> Result<Self, &'static str> {
+    pub(crate) fn compile(template: Expression, dialect: Dialect) -> Result<Self, &'static str> {
         let texts =
             template.texts().ok_or("write it as a TEMPLATE: an event may give values, but not the statement")?;
-        let mut statement = Self { sql: String::new(), markers: Vec::new(), template };
+        let written = texts.concat().to_ascii_lowercase();
+        let (paths, decodes) =
+            (template.placeholders(), written.contains("'base64'") || written.contains("from_base64"));
+        let mut statement =
+            Self { before: Vec::new(), end: String::new(), markers: Vec::new(), paths, decodes, template };
         // Parts of the string that is being read, as they are written.
         let (mut inside, mut parts) = (Inside::Code, Vec::<String>::new());
         for (number, text) in texts.iter().enumerate() {
             match inside {
                 _ if number == 0 => {}
-                Inside::Code => statement.mark(Vec::new(), dialect)?,
+                Inside::Code => statement.mark(Vec::new())?,
                 Inside::Text(_) => parts.push(String::new()),
                 Inside::Other(_) => return Err("a placeholder stands for a value, not for a name or a comment"),
             }
@@ -94,13 +93,13 @@ impl Statement {
                         if rest.starts_with(end) {
                             (inside, length) = (Inside::Code, end.len());
                         }
-                        statement.sql.push_str(rest.get(..length).unwrap_or_default());
+                        statement.end.push_str(rest.get(..length).unwrap_or_default());
                     }
                     Inside::Code => {
                         inside = begun_by(rest, dialect);
                         match inside {
                             Inside::Text(_) => parts.push(String::new()),
-                            _ => statement.sql.push(first),
+                            _ => statement.end.push(first),
                         }
                     }
                 }
@@ -115,38 +114,54 @@ impl Statement {
 
     fn end_text(&mut self, parts: Vec<String>, quote: char, dialect: Dialect) -> Result<(), &'static str> {
         if let [constant] = parts.as_slice() {
-            let _ = write!(self.sql, "{quote}{constant}{quote}");
+            let _ = write!(self.end, "{quote}{constant}{quote}");
             return Ok(());
         }
         if dialect == Dialect::Mysql && parts.iter().any(|part| part.contains('\\')) {
             return Err("a string with a placeholder cannot have a backslash: join the parts with CONCAT");
         }
         let (single, doubled) = (quote.to_string(), format!("{quote}{quote}"));
-        self.mark(parts.iter().map(|part| part.replace(&doubled, &single)).collect(), dialect)
+        self.mark(parts.iter().map(|part| part.replace(&doubled, &single)).collect())
     }
 
-    fn mark(&mut self, parts: Vec<String>, dialect: Dialect) -> Result<(), &'static str> {
-        if self.sql.ends_with(|last: char| last.is_alphanumeric() || last == '_') && parts.is_empty() {
+    fn mark(&mut self, parts: Vec<String>) -> Result<(), &'static str> {
+        if self.end.ends_with(|last: char| last.is_alphanumeric() || last == '_') && parts.is_empty() {
             return Err("a placeholder stands for a value, not for a part of a name");
         }
         self.markers.push(parts);
-        let _ = match dialect {
-            Dialect::Mysql => write!(self.sql, " ? "),
-            Dialect::Postgresql => write!(self.sql, " ${} ", self.markers.len()),
-        };
+        self.before.push(std::mem::take(&mut self.end));
         Ok(())
     }
 
+    /// The statement with a marker for each parameter, by its index.
+    pub(crate) fn sql(&self, marker: impl Fn(usize) -> String) -> String {
+        self.before.iter().enumerate().map(|(index, sql)| format!("{sql} {} ", marker(index))).collect::<String>()
+            + &self.end
+    }
+
     pub(crate) fn row(&self, event: &Event) -> Result<Row, String> {
-        let mut values = self.template.values(event).map_err(|error| error.to_string())?.into_iter();
-        let value = |parts: &Vec<String>| match parts.split_first() {
-            None => values.next().flatten(),
-            Some((first, rest)) => Some(
-                rest.iter()
-                    .fold(first.clone(), |text, part| text + &values.next().flatten().unwrap_or_default() + part),
-            ),
-        };
-        Ok(self.markers.iter().map(value).collect())
+        // Needed only for defaults, functions and joined texts.
+        let texts = LazyCell::new(|| self.template.values(event).map_err(|error| error.to_string()));
+        let text = |index: usize| Ok::<_, String>(texts.as_ref()?.get(index).cloned().flatten());
+        let (mut row, mut next) = (Vec::with_capacity(self.markers.len()), 0);
+        for parts in &self.markers {
+            let value = if parts.len() <= 2 && parts.iter().all(String::is_empty) {
+                let path = self.paths.get(next).and_then(Option::as_ref);
+                match path.map_or(Ok(None), |path| Value::at(event, path, !self.decodes))? {
+                    None => text(next)?.map(Value::Literal),
+                    found => found,
+                }
+            } else {
+                let mut joined = parts.first().cloned().unwrap_or_default();
+                for (part, index) in parts.iter().skip(1).zip(next..) {
+                    joined = joined + &text(index)?.unwrap_or_default() + part;
+                }
+                Some(Value::Literal(joined))
+            };
+            row.push(value);
+            next += parts.len().saturating_sub(1).max(1);
+        }
+        Ok(row)
     }
 }
 
@@ -194,12 +209,16 @@ pub(crate) async fn write(database: &mut impl Database, mut rows: &[Row]) -> Res
     }
 }
 
+/// The outcome of a step that involves no event.
+pub(crate) fn without_event(outcome: Outcome) -> Outcome {
+    if let Outcome::Never(why) = outcome { Outcome::blocked(why) } else { outcome }
+}
+
 /// Classifies an error by its SQLSTATE.
 pub(crate) fn judge(state: &str, why: String) -> Outcome {
     match state.get(..2).unwrap_or_default() {
         // Cardinality, data, constraints, check options, limits, and errors that a trigger raises.
         "21" | "22" | "23" | "44" | "45" | "54" | "P0" => Outcome::Never(why),
-        "42" if why.contains("row-level security") => Outcome::Never(why),
         // Login, database, schema, syntax and rights.
         "28" | "3D" | "3F" | "42" => Outcome::blocked(why),
         _ => Outcome::again(why),
@@ -218,12 +237,21 @@ mod tests {
         let specification = FieldSpecification { form: Some("TEMPLATE"), value, template: Some(template) };
         let statement = Statement::compile(Expression::compile(&specification).unwrap(), dialect)?;
         let event = Event::read(br#"{"id":"1","data":{"v":"'); DROP TABLE t; --"}}"#).unwrap();
-        Ok((statement.sql.split_whitespace().collect::<Vec<_>>().join(" "), statement.row(&event).unwrap()))
+        Ok((
+            statement
+                .sql(|number| if dialect == Dialect::Mysql { "?".to_owned() } else { format!("${}", number + 1) })
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" "),
+            statement.row(&event).unwrap(),
+        ))
     }
 
     #[test]
     fn values_become_parameters_with_and_without_quotes() {
-        let value = |text: &str| Some(text.replace('V', "'); DROP TABLE t; --"));
+        let value = |text: &str| {
+            Some(if text == "V" { Value::Text } else { Value::Literal }(text.replace('V', "'); DROP TABLE t; --")))
+        };
         let template = "INSERT INTO \"it's\" VALUES (${v}, '${v}', 'it''s ${v}${none}!', 'a''b', ${none}) -- it's";
         let (sql, row) = compile(template, Dialect::Postgresql).unwrap();
         assert_eq!(sql, "INSERT INTO \"it's\" VALUES ( $1 , $2 , $3 , 'a''b', $4 ) -- it's");
@@ -231,7 +259,7 @@ mod tests {
         let (sql, row) =
             compile(r#"INSERT INTO `a'b` /* ' */ VALUES ("${v}", 'it\'s', '${none}')"#, Dialect::Mysql).unwrap();
         assert_eq!(sql, r"INSERT INTO `a'b` /* ' */ VALUES ( ? , 'it\'s', ? )");
-        assert_eq!(row, [value("V"), value("")]);
+        assert_eq!(row, [value("V"), None]);
     }
 
     #[test]

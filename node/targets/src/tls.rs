@@ -2,50 +2,76 @@
 
 use std::sync::{Arc, LazyLock};
 
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use crate::guard::{Address, Error, Guard};
+use crate::guard::{Address, Error};
+use crate::parameters::Parameters;
+use crate::settings::Certificates;
 
 /// Authorities of the system, read once. `SSL_CERT_FILE` and `SSL_CERT_DIR` name others.
-static SYSTEM: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    Arc::new(roots)
+pub(crate) static SYSTEM: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
+    let all = rustls_native_certs::load_native_certs().certs.into_iter();
+    all.filter(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok()).collect()
 });
+static SYSTEM_ROOTS: LazyLock<Option<Arc<RootCertStore>>> = LazyLock::new(|| roots(SYSTEM.clone()));
 
 /// A connection with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Settings that trust the authorities in a PEM text, or else those of the system. None if the text has none.
-pub(crate) fn settings(authorities: Option<&str>) -> Option<Arc<ClientConfig>> {
-    let roots = match authorities {
-        Some(pem) => {
-            let mut roots = RootCertStore::empty();
-            for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-                roots.add(certificate.ok()?).ok()?;
-            }
-            Some(Arc::new(roots)).filter(|roots| !roots.is_empty())?
+/// PEM, also from a text that has lost its line breaks in a form or on standard input.
+pub(crate) fn pem(text: &str) -> Vec<u8> {
+    let line = |part: &str| {
+        if part.starts_with("BEGIN ") || part.starts_with("END ") {
+            format!("-----{part}-----\n")
+        } else {
+            part.replace("\\n", "").split_whitespace().chain(["\n"]).collect()
         }
-        None => Arc::clone(&SYSTEM),
     };
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().ok()?;
-    Some(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
+    text.split("-----").map(line).collect::<String>().into()
 }
 
-/// Connects through the guard, with TLS if there are settings for it.
-pub(crate) async fn connect(
-    guard: &Guard,
+fn certificates(text: &str) -> Option<Vec<CertificateDer<'static>>> {
+    CertificateDer::pem_slice_iter(&pem(text)).collect::<Result<Vec<_>, _>>().ok().filter(|all| !all.is_empty())
+}
+
+fn roots(certificates: Vec<CertificateDer<'static>>) -> Option<Arc<RootCertStore>> {
+    let mut roots = RootCertStore::empty();
+    certificates.into_iter().try_for_each(|certificate| roots.add(certificate)).ok()?;
+    Some(roots.into())
+}
+
+impl Certificates {
+    /// Trusts `ca_certificate`, or else the authorities of the system.
+    pub(crate) fn config(&self, parameters: &mut Parameters) -> Option<Arc<ClientConfig>> {
+        let trusted =
+            self.ca_certificate.as_ref().map_or_else(|| SYSTEM_ROOTS.clone(), |text| roots(certificates(text)?));
+        let trusted = parameters.checked("ca_certificate", trusted, "write the certificate of an authority as PEM");
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().ok()?;
+        if self.client_certificate.is_none() && self.client_key.is_none() {
+            return Some(builder.with_root_certificates(trusted?).with_no_client_auth().into());
+        }
+        let chain = self.client_certificate.as_deref().and_then(certificates);
+        let chain = parameters.checked("client_certificate", chain, "write a certificate as PEM");
+        let key = self.client_key.as_ref().and_then(|text| PrivateKeyDer::from_pem_slice(&pem(text)).ok());
+        let key = parameters.checked("client_key", key, "write a private key as PEM, without a password");
+        let config = builder.with_root_certificates(trusted?).with_client_auth_cert(chain?, key?).ok();
+        parameters.checked("client_key", config.map(Arc::new), "it is not the key of client_certificate")
+    }
+}
+
+/// Begins TLS on a connection, if there are settings for it.
+pub(crate) async fn secure(
+    stream: impl Stream + 'static,
     address: &Address,
     tls: Option<&Arc<ClientConfig>>,
 ) -> Result<Box<dyn Stream>, Error> {
-    let stream = guard.connect(address).await?;
     let Some(tls) = tls else { return Ok(Box::new(stream)) };
     let failed = |why: &dyn std::fmt::Display| Error::Unreachable(format!("TLS with {address} failed: {why}"));
     let name = ServerName::try_from(address.host.clone()).map_err(|error| failed(&error))?;

@@ -5,18 +5,18 @@ use std::sync::{Arc, Mutex};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use clap::Args;
-use serde_json::{Value, json};
-
-use super::arena::{Arena, Cost};
-use super::latency::Latency;
 use causeway_tests::events::{Publisher, wait_status};
 use causeway_tests::measure::page::{median, processor, rounded, section};
 use causeway_tests::members::succeeded;
 use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
-use causeway_tests::servers::Kafka;
+use causeway_tests::servers::{Kafka, PASSWORD, Postgresql, USER};
 use causeway_tests::web::{Response, Web};
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::arena::{Arena, Cost};
+use super::latency::Latency;
 
 const PUBLISHERS: u64 = 8;
 const LATENCY_RATE: u64 = 1_000;
@@ -39,6 +39,7 @@ pub(super) struct Options {
 struct Stage {
     arena: Arena,
     kafka: Kafka,
+    database: Postgresql,
     web: Web,
     bytes: usize,
 }
@@ -47,8 +48,15 @@ pub(super) fn run(options: &Options) -> String {
     let Options { events, rounds, bytes } = *options;
     let arena = Arena::start(false);
     let kafka = Kafka::start(&["out"]);
-    let stage =
-        Stage { arena, kafka, web: Web::forgetful(|_| Response::new(200, "")), bytes: usize::try_from(bytes).unwrap() };
+    let database = Postgresql::start();
+    database.query("CREATE TABLE events (id bigint, event text)");
+    let stage = Stage {
+        arena,
+        kafka,
+        database,
+        web: Web::forgetful(|_| Response::new(200, "")),
+        bytes: usize::try_from(bytes).unwrap(),
+    };
     // The first round warms the servers up.
     let round = |round| (stage.round(&format!("round-{round}"), events), stage.latency(&format!("latency-{round}")));
     let (results, latencies): (Vec<_>, Vec<_>) =
@@ -57,7 +65,7 @@ pub(super) fn run(options: &Options) -> String {
     let mut table = Table::new(&["", "events/s", "CPU-seconds per million"]);
     for (row, (name, _)) in results[0].iter().enumerate() {
         let (rate, cpu) = (figure(row, |cost| cost.rate), figure(row, |cost| cost.cpu_per_million));
-        table.row(&[name.clone(), rounded(rate), rounded(cpu)]);
+        table.row(&[name.clone(), rounded(rate), if cpu > 0.0 { rounded(cpu) } else { String::new() }]);
     }
     let middle = |of: fn(&Latency) -> i64| median(latencies.iter().map(|round| of(round) as f64)) as i64;
     let (p50, p99) = (middle(|round| round.p50), middle(|round| round.p99));
@@ -65,7 +73,7 @@ pub(super) fn run(options: &Options) -> String {
     let milliseconds = |micros: i64| format!("{:.1} ms", micros as f64 / 1e3);
     let conditions = format!(
         "{} events to each target, of {bytes} bytes, from {PUBLISHERS} publishers; median of {rounds} rounds. One node, one RocketMQ 5.5.0 \
-         broker, Kafka 4.1.1, the publishers and the webhook share the cores ({}). CPU is the node's. Deliveries are \
+         broker, Kafka 4.1.1, PostgreSQL, the publishers and the webhook share the cores ({}). CPU is the node's. Deliveries are \
          recorded for traces.",
         grouped(events),
         processor()
@@ -85,7 +93,13 @@ pub(super) fn run(options: &Options) -> String {
 impl Stage {
     fn node(&self, bus: &str, web: &Web) -> Node {
         let node = self.arena.node(bus, &NodeSettings::default());
-        succeeded(&node.command(&["target", "allow", &web.address(), &self.kafka.0.address()]));
+        succeeded(&node.command(&[
+            "target",
+            "allow",
+            &web.address(),
+            &self.kafka.0.address(),
+            &self.database.0.address(),
+        ]));
         succeeded(&node.command(&["bus", "create", bus, "--instance", "source"]));
         node
     }
@@ -113,19 +127,39 @@ impl Stage {
         }
         // Targets take one event a second until their turn has come.
         let target = |kind: &str, concurrency: u32, parameters: Value| json!({ "id": kind, "type": kind, "concurrency": concurrency, "events_per_second": 1, "parameters": parameters });
+        let login = json!({
+            "address": self.database.0.address(), "database": "shop", "username": USER, "password": PASSWORD,
+            "statement": { "template": "INSERT INTO events VALUES (${$.id}, ${$})" },
+        });
         let targets = [
+            target("postgresql", 4, login),
             target("rocketmq", 4, json!({ "instance": "target", "topic": format!("{bus}-out") })),
             target("kafka", 4, json!({ "bootstrap_servers": self.kafka.0.address(), "topic": "out" })),
             target("http", 16, json!({ "url": self.web.url("/") })),
         ];
         node.post("/v1/rules", &json!({ "bus": bus, "name": "all", "targets": targets }));
         self.put(&node, bus, events, 1_000);
-        for (id, name) in [("rocketmq", "RocketMQ"), ("kafka", "Kafka"), ("http", "HTTP, one request for each")] {
+        for (id, name) in [
+            ("rocketmq", "RocketMQ"),
+            ("kafka", "Kafka"),
+            ("postgresql", "PostgreSQL"),
+            ("http", "HTTP, one request for each"),
+        ] {
             costs.push(measure(&mut node, &format!("out to {name}"), events, |node| {
                 succeeded(&node.command(&["target", "update", &format!("{bus}/all/{id}"), "--events-per-second", "0"]));
                 wait_status(node, id, "all events", |status| status["counts"]["delivered"].as_u64() >= Some(events));
             }));
         }
+        let event = self.database.query("SELECT event FROM events LIMIT 1").remove(0);
+        let seconds = self.kafka.run("flood", &["out", &events.to_string(), &event])[0].parse().unwrap();
+        costs.push(("Kafka's Java producer, from memory".to_owned(), Cost::new(events, 0.0, seconds, 0.0)));
+        let began = Instant::now();
+        self.database.flood(events, &event);
+        costs.push((
+            "PostgreSQL's pgbench, from memory".to_owned(),
+            Cost::new(events, 0.0, began.elapsed().as_secs_f64(), 0.0),
+        ));
+        self.database.query("TRUNCATE events");
         costs
     }
 

@@ -61,6 +61,48 @@ impl Postgresql {
         self.0.start(command, |server| succeeds(Self::client(server, "postgres").arg("SELECT 1")));
     }
 
+    /// Has pgbench insert a text into the table `events` so many times: four connections, each with pipelined
+    /// transactions of 1,000 rows.
+    pub fn flood(&self, rows: u64, event: &str) {
+        let inserts = "INSERT INTO events VALUES (:id, :event);\n".repeat(1_000);
+        fs::write(self.0.path("script"), format!("\\startpipeline\nBEGIN;\n{inserts}COMMIT;\n\\endpipeline\n"))
+            .unwrap();
+        let mut command = program("pgbench", "postgresql");
+        command.args([
+            "-n",
+            "-Mprepared",
+            "-c4",
+            &format!("-t{}", rows / 4_000),
+            "-Did=100000",
+            &format!("-Devent={event}"),
+            "-f",
+        ]);
+        command
+            .arg(self.0.path("script"))
+            .arg(format!("postgresql://{USER}:{PASSWORD}@{}/shop?sslmode=disable", self.0.address()));
+        finished(&mut command, "postgresql");
+    }
+
+    /// Starts PgBouncer in transaction mode, with one connection to this server for all clients.
+    pub fn pooler(&self) -> Server {
+        let mut pooler = Server::new("pgbouncer");
+        let settings = format!(
+            "[databases]\nshop = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {}\n\
+             unix_socket_dir =\nauth_type = scram-sha-256\nauth_file = users\npool_mode = transaction\ndefault_pool_size = 1\n",
+            self.0.port(0),
+            pooler.port(0)
+        );
+        fs::write(pooler.path("settings"), settings).unwrap();
+        fs::write(pooler.path("users"), format!("\"{USER}\" \"{PASSWORD}\"\n")).unwrap();
+        let command = |server: &Server| {
+            let mut command = Self::unprivileged(server, "pgbouncer");
+            command.arg("settings");
+            command
+        };
+        pooler.start(command, |_| true);
+        pooler
+    }
+
     fn client(server: &Server, database: &str) -> Command {
         let mut command = program("psql", "postgresql");
         command.env("PGPASSWORD", PASSWORD).env("PGCLIENTENCODING", "UTF8");
@@ -80,28 +122,35 @@ pub struct Mariadb(pub Server);
 
 impl Mariadb {
     pub fn start() -> Self {
-        let mut server = Server::new("mariadb");
-        let with_data = |name: &str, server: &Server| {
-            let mut command = program(name, "mariadb-server");
-            command.arg("--no-defaults").arg(format!("--datadir={}", text(&server.path("data"))));
-            command.args(rustix::process::geteuid().is_root().then_some("--user=root"));
-            command.args(["--innodb-log-file-size=8M", "--skip-name-resolve"]);
-            command
-        };
-        let mut create = with_data("mariadb-install-db", &server);
+        let server = Server::new("mariadb");
+        let mut create = Self::with_data("mariadb-install-db", &server);
         finished(create.args(["--skip-test-db", "--auth-root-authentication-method=normal"]), "mariadb-server");
+        let mut started = Self(server);
+        started.start_again();
+        let grant = format!("CREATE DATABASE shop; GRANT ALL ON shop.* TO {USER} IDENTIFIED BY '{PASSWORD}'");
+        finished(Self::client(&started.0).arg(grant), "mariadb-server");
+        started
+    }
+
+    fn with_data(name: &str, server: &Server) -> Command {
+        let mut command = program(name, "mariadb-server");
+        command.arg("--no-defaults").arg(format!("--datadir={}", text(&server.path("data"))));
+        command.args(rustix::process::geteuid().is_root().then_some("--user=root"));
+        command.args(["--innodb-log-file-size=8M", "--skip-name-resolve"]);
+        command
+    }
+
+    pub fn start_again(&mut self) {
         let command = |server: &Server| {
-            let mut command = with_data("mariadbd", server);
+            let mut command = Self::with_data("mariadbd", server);
             command.args(["--bind-address=127.0.0.1", "--character-set-server=utf8mb4"]);
             command.arg(format!("--port={}", server.port(0))).arg(format!("--socket={}", text(&server.path("socket"))));
             command.arg(format!("--ssl-cert={}", text(&server.tls.server_certificate)));
+            command.arg(format!("--ssl-ca={}", text(&server.tls.authority)));
             command.arg(format!("--ssl-key={}", text(&server.tls.server_key)));
             command
         };
-        server.start(command, |server| succeeds(Self::client(server).arg("SELECT 1")));
-        let grant = format!("CREATE DATABASE shop; GRANT ALL ON shop.* TO {USER} IDENTIFIED BY '{PASSWORD}'");
-        finished(Self::client(&server).arg(grant), "mariadb-server");
-        Self(server)
+        self.0.start(command, |server| succeeds(Self::client(server).arg("SELECT 1")));
     }
 
     fn client(server: &Server) -> Command {

@@ -93,6 +93,11 @@ impl Kafka {
         fed(self.tool("produce").args([topic, compression]), lines);
     }
 
+    /// Runs an action of `KafkaTool.java`, and returns the lines that it prints.
+    pub fn run(&self, action: &str, arguments: &[&str]) -> Vec<String> {
+        finished(self.tool(action).args(arguments), "a JDK 17").lines().map(str::to_owned).collect()
+    }
+
     /// All records of a topic, in the order of each partition.
     pub fn read(&self, topic: &str) -> Vec<KafkaRecord> {
         let printed = finished(self.tool("read").arg(topic), "a JDK 17");

@@ -14,12 +14,12 @@ use crate::process::Process;
 pub struct Rabbitmq {
     pub server: Server,
     /// Erlang's port mapper. Without one, the server starts a daemon that outlasts it.
-    _mapper: (Process, Ports),
+    mapper: (Process, Ports),
 }
 
 impl Rabbitmq {
     pub fn start() -> Self {
-        let (mut server, ports) = (Server::new("rabbitmq"), Ports::reserve());
+        let (server, ports) = (Server::new("rabbitmq"), Ports::reserve());
         let mapper_port = ports.at(0).to_string();
         let mut mapper = program("epmd", "rabbitmq-server");
         mapper.args(["-address", "127.0.0.1", "-port", &mapper_port]);
@@ -28,11 +28,18 @@ impl Rabbitmq {
             format!("listeners.tcp.1 = {}\nlisteners.ssl.1 = {}", server.address(), server.tls_address()),
             format!("management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {}", server.port(2)),
             format!("default_user = {USER}\ndefault_pass = {PASSWORD}\ndistribution.listener.interface = 127.0.0.1"),
-            format!("ssl_options.certfile = {}", text(&server.tls.server_certificate)),
+            format!("max_message_size = 65536\nssl_options.certfile = {}", text(&server.tls.server_certificate)),
             format!("ssl_options.keyfile = {}\n", text(&server.tls.server_key)),
         ];
         fs::write(server.path("rabbitmq.conf"), settings.join("\n")).unwrap();
         fs::write(server.path("plugins"), "[rabbitmq_management].").unwrap();
+        let mut started = Self { server, mapper: (mapper, ports) };
+        started.start_again();
+        started
+    }
+
+    pub fn start_again(&mut self) {
+        let mapper_port = self.mapper.1.at(0).to_string();
         let command = |server: &Server| {
             let mut command = program("rabbitmq-server", "rabbitmq-server");
             for (name, file) in [
@@ -51,11 +58,10 @@ impl Rabbitmq {
             command.env("RABBITMQ_ALLOW_INPUT", "true").env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-noinput");
             command
         };
-        server.start(command, |_| true);
-        Self { server, _mapper: (mapper, ports) }
+        self.server.start(command, |_| true);
     }
 
-    fn request(&self, method: &str, path: &str, body: &Value) -> Value {
+    pub fn request(&self, method: &str, path: &str, body: &Value) -> Value {
         let request = ureq::http::Request::builder()
             .method(method)
             .uri(format!("http://127.0.0.1:{}/api/{path}", self.server.port(2)))
@@ -72,7 +78,16 @@ impl Rabbitmq {
 
     /// Takes the messages out of a queue.
     pub fn take(&self, queue: &str) -> Vec<Value> {
-        let all = json!({ "count": 1_000, "ackmode": "ack_requeue_false", "encoding": "auto" });
+        self.get(queue, "ack_requeue_false")
+    }
+
+    /// Number of messages in a queue. The statistics lag behind.
+    pub fn length(&self, queue: &str) -> usize {
+        self.get(queue, "ack_requeue_true").len()
+    }
+
+    fn get(&self, queue: &str, mode: &str) -> Vec<Value> {
+        let all = json!({ "count": 1_000, "ackmode": mode, "encoding": "auto" });
         serde_json::from_value(self.request("POST", &format!("queues/%2F/{queue}/get"), &all)).unwrap()
     }
 }

@@ -14,7 +14,7 @@ use causeway_tests::scenario::node::NodeSettings;
 use causeway_tests::{java, python};
 use serde_json::{Value, json};
 
-const DASHBOARDS: [&str; 3] = ["links.json", "nodes.json", "streams.json"];
+const DASHBOARDS: [&str; 4] = ["buses.json", "links.json", "nodes.json", "streams.json"];
 
 fn dashboard(folder: &Path, file: &str) -> Value {
     serde_json::from_str(&fs::read_to_string(folder.join(file)).unwrap()).unwrap()
@@ -86,6 +86,10 @@ fn one_node_reports_a_link_and_alerts_follow_its_state() {
     nodes.wait_whole();
     nodes.node(0).register("source", &source.access());
     nodes.node(0).register("target", &target.access());
+    // For the dashboard of buses. It never sends.
+    let yearly = json!({ "schedule": { "cron": "0 0 0 29 2 *" } });
+    let unused = json!({ "type": "rocketmq", "parameters": { "instance": "target", "topic": "unused" } });
+    nodes.node(0).post("/v1/event-streams", &json!({ "name": "leap", "source": yearly, "target": unused }));
     let run = |nodes: &Members, line: &str| succeeded(&nodes.node(0).command(&line.split(' ').collect::<Vec<_>>()));
     // Each node compares settings every few minutes, and on request.
     let compare = |nodes: &Members, is_equal: bool| {

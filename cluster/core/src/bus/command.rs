@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::ClosedLetters;
 use crate::bus::{Object, ObjectId, Offsets, Progress, ReaderId, Replay, RuleId, Skip, Stop, Translation};
 use crate::error_code::ErrorCode;
-use crate::ids::{Epoch, NodeId};
+use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
 use crate::topic::Endpoint;
 
@@ -69,6 +70,18 @@ pub enum BusCommand {
         revision: u64,
         to: Box<Translation>,
     },
+    /// Keeps other requests from the dead letters of a target, so that none is sent twice.
+    LockDeadLetters {
+        reader: ReaderId,
+        until: Timestamp,
+    },
+    /// Notes dead letters that were sent again or discarded, and ends the lock.
+    CloseDeadLetters {
+        reader: ReaderId,
+        locked_until: Timestamp,
+        decision: Decision,
+        closed: ClosedLetters,
+    },
 }
 
 /// Progress of one reader.
@@ -79,6 +92,7 @@ pub struct Report {
     /// Revision that the owner ran. A stop of an earlier one is ignored, because its cause may be gone.
     pub revision: u64,
     pub progress: Progress,
+    /// With [`ErrorCode::DeliveryFailed`] the reader has not stopped, but retries that event.
     pub stop: Option<Stop>,
     /// True if the owner has stopped for good, and another node may begin.
     pub releases: bool,
@@ -117,6 +131,8 @@ pub enum BusRefusal {
     Disabled(RuleId),
     #[error("{0} has not followed its link yet: try again when it runs")]
     Moving(ReaderId),
+    #[error("another request works on the dead letters of {0}: try again in a moment")]
+    LettersLocked(ReaderId),
 }
 
 impl BusRefusal {
@@ -125,7 +141,9 @@ impl BusRefusal {
         match self {
             Self::Exists(_) => ErrorCode::NameTaken,
             Self::Missing(_) | Self::NoSuchReader(_) => ErrorCode::NoSuchObject,
-            Self::InUse { .. } | Self::Replaying(_) | Self::Moving(_) => ErrorCode::ObjectInUse,
+            Self::InUse { .. } | Self::Replaying(_) | Self::Moving(_) | Self::LettersLocked(_) => {
+                ErrorCode::ObjectInUse
+            }
             Self::InstanceInUse { .. } => ErrorCode::InstanceInUse,
             Self::Fixed { .. } | Self::TopicOfBus { .. } | Self::Limit { .. } | Self::Disabled(_) => {
                 ErrorCode::InvalidRequest

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::{ClosedLetters, ObjectId};
 use crate::bus::{Moved, RuleId};
 use crate::extension::extensions;
 use crate::ids::{Epoch, NodeId, Timestamp};
@@ -21,6 +22,18 @@ pub enum ReaderId {
     Source(Name),
     Target { rule: RuleId, target: String },
     Stream(Name),
+}
+
+impl ReaderId {
+    /// The object that has its settings.
+    #[must_use]
+    pub fn object(&self) -> ObjectId {
+        match self {
+            Self::Source(name) => ObjectId::Source(name.clone()),
+            Self::Target { rule, .. } => ObjectId::Rule(rule.clone()),
+            Self::Stream(name) => ObjectId::Stream(name.clone()),
+        }
+    }
 }
 
 impl fmt::Display for ReaderId {
@@ -64,10 +77,29 @@ extensions! {
         702 => moved: Option<Arc<Moved>>,
         /// The latest times in which its rule was disabled. They replace `skips` at another instance.
         703 => disabled: Vec<Range<Timestamp>>,
+        /// The event that it has retried for the longest time.
+        704 => retrying: Option<Stop>,
+        705 => closed_letters: Arc<ClosedLetters>,
+        /// Until then, one request alone may send or discard its dead letters.
+        706 => letters_locked_until: Timestamp,
+        /// The last time at which it dropped an event, or found one missing.
+        707 => lost_at: Option<Timestamp>,
     }
 }
 
 impl Reader {
+    /// The events that an operator can retry or skip.
+    #[must_use]
+    pub fn undecided(&self) -> Option<&Stop> {
+        self.stop.as_ref().or(self.extensions.retrying.as_ref())
+    }
+
+    /// Dead letters that were neither sent again nor discarded.
+    #[must_use]
+    pub fn open_dead_letters(&self) -> u64 {
+        self.progress.counts.dead_letters.saturating_sub(self.extensions.closed_letters.count)
+    }
+
     /// True if its owner should run it.
     #[must_use]
     pub fn runs(&self) -> bool {
@@ -81,6 +113,7 @@ impl Reader {
             let (replay, broker) = head.split_at(head.rfind(':').map_or(0, |colon| colon.saturating_add(1)));
             Some(format!("{replay}{}/{number}", renamed.get(broker)?))
         };
+        self.extensions.retrying = None;
         rename_keys(&mut self.progress.positions, new_name);
         self.disabled_at.iter_mut().for_each(|ends| rename_keys(ends, new_name));
         self.replay.iter_mut().for_each(|replay| rename_keys(&mut replay.spans, new_name));

@@ -134,7 +134,7 @@ pub struct WebhookSource {
 pub struct ScheduleSource {
     /// Second, minute, hour, day, month, weekday.
     pub cron: String,
-    /// Offset from UTC as it was written, such as `GMT+8:00`.
+    /// As it was written, such as `GMT+8:00` or `Asia/Shanghai`.
     pub time_zone: String,
     /// JSON that each event carries.
     pub data: Option<String>,
@@ -319,7 +319,10 @@ extensions! {
     }
     SourceSpecExtensions {}
     RuleSpecExtensions {}
-    TargetSpecExtensions {}
+    TargetSpecExtensions {
+        /// True if the keys that it makes for events hold their source, and not only their id.
+        701 => keyed_by_source: bool,
+    }
     ConnectionSpecExtensions {}
     DestinationSpecExtensions {}
     SecretSpecExtensions {}

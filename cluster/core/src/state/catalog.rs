@@ -33,7 +33,11 @@ impl State {
             BusCommand::SetAllowList { rules, expected } => self.set_allow_list(rules, *expected, entry),
             BusCommand::Assign { reader, epoch, node } => self.assign_reader(reader, *epoch, *node, entry),
             BusCommand::Revoke { reader, epoch } => self.revoke_reader(reader, *epoch),
-            BusCommand::Record { node, reports } => Ok(self.record_readers(*node, reports)),
+            BusCommand::Record { node, reports } => Ok(self.record_readers(*node, reports, entry)),
+            BusCommand::LockDeadLetters { reader, until } => self.lock_dead_letters(reader, *until, entry),
+            BusCommand::CloseDeadLetters { reader, locked_until, closed, .. } => {
+                self.close_dead_letters(reader, *locked_until, closed)
+            }
             BusCommand::Decide { reader, at, decision } => self.decide(reader, at, *decision, entry),
             BusCommand::Replay { rules, replay } => self.set_replay(rules, replay.as_ref(), read_in, entry),
         }
@@ -99,7 +103,7 @@ impl State {
     fn check_room(&self, object: &Object, before: Option<&Object>) -> Result<(), BusRefusal> {
         let limit = |what: &str, maximum| Err(BusRefusal::Limit { what: what.to_owned(), maximum });
         let id = object.id();
-        let (mut of_its_kind, mut bytes) = (1_usize, size(object));
+        let (mut of_its_kind, mut bytes) = (1_usize, object.size());
         for (other, size) in self.catalog.sized().map(|(other, size)| (other.id(), size)) {
             if other != id {
                 of_its_kind = of_its_kind.saturating_add(usize::from(other.kind() == id.kind()));
@@ -144,7 +148,7 @@ impl State {
             let created_at = all.get(key).map_or(at.at, |before| before.created_at);
             all.insert(key.clone(), Stored { spec: Arc::clone(spec), version: at.index, created_at, bytes });
         }
-        let (catalog, bytes) = (Arc::make_mut(&mut self.catalog), size(object));
+        let (catalog, bytes) = (Arc::make_mut(&mut self.catalog), object.size());
         match object {
             Object::Bus(spec) => put(&mut catalog.buses, &spec.name, spec, bytes, entry),
             Object::Source(spec) => put(&mut catalog.sources, &spec.name, spec, bytes, entry),
@@ -172,16 +176,7 @@ impl State {
         for reader in readers_of(&self.check_delete(id)?) {
             self.readers.remove(&reader);
         }
-        let catalog = Arc::make_mut(&mut self.catalog);
-        match id {
-            ObjectId::Bus(name) => drop(catalog.buses.remove(name)),
-            ObjectId::Source(name) => drop(catalog.sources.remove(name)),
-            ObjectId::Rule(rule) => drop(catalog.rules.remove(rule)),
-            ObjectId::Connection(name) => drop(catalog.connections.remove(name)),
-            ObjectId::Destination(name) => drop(catalog.destinations.remove(name)),
-            ObjectId::Stream(name) => drop(catalog.streams.remove(name)),
-            ObjectId::Secret(name) => drop(catalog.secrets.remove(name)),
-        }
+        Arc::make_mut(&mut self.catalog).remove(id);
         Ok(Outcome::Done)
     }
 
@@ -273,9 +268,12 @@ fn changed_fixed_part(before: &Object, after: &Object) -> Option<&'static str> {
     }
 }
 
-/// Sizes are stored and decide refusals, so they are counted as nodes of version 6 count them.
-fn size(object: &Object) -> usize {
-    compat::encode_oldest(object).map_or(usize::MAX, |bytes| bytes.len())
+impl Object {
+    /// In bytes. Sizes are stored and decide refusals, so they are counted as nodes of version 6 count them.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        compat::encode_oldest(self).map_or(usize::MAX, |bytes| bytes.len())
+    }
 }
 
 fn readers_of(object: &Object) -> Vec<ReaderId> {

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::bus::{
-    BusRefusal, Decision, EventStreamSpec, Object, ObjectId, Offsets, Origin, Position, Progress, Reader,
-    ReaderExtensions, ReaderId, Replay, Report, RuleId, RuleSpec, Skip, SourceSpec,
+    BusRefusal, ClosedLetters, Decision, EventStreamSpec, Object, ObjectId, Offsets, Origin, Position, Progress,
+    Reader, ReaderExtensions, ReaderId, Replay, Report, RuleId, RuleSpec, Skip, SourceSpec,
 };
+use crate::error_code::ErrorCode;
 use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
 use crate::outcome::{Outcome, Refusal};
@@ -206,8 +207,8 @@ impl State {
         }
     }
 
-    pub(super) fn record_readers(&mut self, node: NodeId, reports: &[Report]) -> Outcome {
-        let mut refused = 0_usize;
+    pub(super) fn record_readers(&mut self, node: NodeId, reports: &[Report], entry: Entry) -> Outcome {
+        let (mut refused, has_extensions) = (0_usize, self.buses_follow_links());
         for report in reports {
             let owned = |reader: &&mut Arc<Reader>| reader.owner == Some(node) && reader.epoch == report.epoch;
             let Some(reader) = self.readers.get_mut(&report.reader).filter(owned).map(Arc::make_mut) else {
@@ -221,16 +222,25 @@ impl State {
             if let Some(moved) = reader.extensions.moved.as_mut().filter(|moved| moved.copies.keys().any(goes_back)) {
                 Arc::make_mut(moved).copies.retain(|queue, _| !goes_back(queue));
             }
-            reader.progress.clone_from(&report.progress);
+            let before = std::mem::replace(&mut reader.progress, report.progress.clone()).counts;
+            if has_extensions {
+                let counts = &mut reader.progress.counts;
+                // The run does not know of an event that an operator has just skipped.
+                counts.dropped = counts.dropped.max(before.dropped);
+                if counts.dropped > before.dropped || counts.missing > before.missing {
+                    reader.extensions.lost_at = Some(entry.at);
+                }
+            }
             let Reader { progress, skips, replay, .. } = reader;
             progress.positions.retain(|lane, _| !Replay::is_over(lane, replay.as_ref()));
             skips.retain(|skip| {
                 let is_passed = progress.positions.get(&skip.queue).is_some_and(|at| at.next >= skip.offsets.end);
                 !is_passed && !Replay::is_over(&skip.queue, replay.as_ref())
             });
-            if report.revision == reader.revision && report.stop.is_some() {
-                reader.stop.clone_from(&report.stop);
-            }
+            let mut stop = report.stop.clone().filter(|_| report.revision == reader.revision);
+            reader.extensions.retrying =
+                stop.take_if(|stop| has_extensions && stop.problem.code == ErrorCode::DeliveryFailed.number());
+            reader.stop = stop.or(reader.stop.take());
             if report.releases {
                 (reader.owner, reader.revoked) = (None, false);
             }
@@ -244,7 +254,7 @@ impl State {
     /// The refusal that a decision would get.
     pub fn check_decision(&self, id: &ReaderId, at: &Skip) -> Result<(), Refusal> {
         let reader = self.readers.get(id).ok_or_else(|| BusRefusal::NoSuchReader(id.clone()))?;
-        let is_there = reader.stop.as_ref().is_some_and(|stop| stop.at == *at);
+        let is_there = reader.undecided().is_some_and(|stop| stop.at == *at);
         if is_there { Ok(()) } else { Err(BusRefusal::NotStopped(id.clone()).into()) }
     }
 
@@ -256,7 +266,7 @@ impl State {
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
         self.check_decision(id, at)?;
-        let reader = self.readers.get_mut(id).map(Arc::make_mut).ok_or_else(|| BusRefusal::NoSuchReader(id.clone()))?;
+        let reader = self.reader_mut(id)?;
         if decision == Decision::Skip {
             reader.skips.insert(0, at.clone());
             reader.skips.truncate(MAXIMUM_SKIPS);
@@ -306,6 +316,41 @@ impl State {
         Ok(Outcome::Changed(entry.index))
     }
 
+    pub(super) fn lock_dead_letters(
+        &mut self,
+        id: &ReaderId,
+        until: Timestamp,
+        entry: Entry,
+    ) -> Result<Outcome, Refusal> {
+        let locked_until = &mut self.reader_mut(id)?.extensions.letters_locked_until;
+        if *locked_until > entry.at {
+            return Err(BusRefusal::LettersLocked(id.clone()).into());
+        }
+        *locked_until = until;
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn close_dead_letters(
+        &mut self,
+        id: &ReaderId,
+        locked_until: Timestamp,
+        closed: &ClosedLetters,
+    ) -> Result<Outcome, Refusal> {
+        let Reader { extensions, progress, .. } = self.reader_mut(id)?;
+        let letters = Arc::make_mut(&mut extensions.closed_letters);
+        letters.add(closed);
+        // A node that dies has written dead letters that nobody has counted. They must not hide later ones.
+        letters.count = letters.count.min(progress.counts.dead_letters);
+        if extensions.letters_locked_until == locked_until {
+            extensions.letters_locked_until = Timestamp::default();
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn reader_mut(&mut self, id: &ReaderId) -> Result<&mut Reader, BusRefusal> {
+        self.readers.get_mut(id).map(Arc::make_mut).ok_or_else(|| BusRefusal::NoSuchReader(id.clone()))
+    }
+
     pub(super) fn reader_in(&mut self, id: &ReaderId, epoch: Epoch) -> Result<&mut Reader, Refusal> {
         let reader = self.readers.get_mut(id).ok_or_else(|| BusRefusal::NoSuchReader(id.clone()))?;
         if reader.epoch != epoch {
@@ -321,7 +366,7 @@ fn is_of(reader: &ReaderId, rules: &[RuleId]) -> bool {
 
 /// A stopped reader tries again, because the change may have removed the cause.
 fn restart(reader: &mut Reader, entry: Entry) {
-    (reader.revision, reader.stop) = (entry.index, None);
+    (reader.revision, reader.stop, reader.extensions.retrying) = (entry.index, None, None);
 }
 
 fn new_reader(start: StartPosition, ends: Ends<'_>, entry: Entry) -> Arc<Reader> {

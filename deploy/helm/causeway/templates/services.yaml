@@ -14,6 +14,9 @@ spec:
     {{- include "causeway.selector" . | nindent 4 }}
   ports:
     - {name: https, port: 7500, targetPort: https, appProtocol: https}
+    {{- with .Values.service.nameServerPort }}
+    - {name: name-server, port: {{ . }}}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -31,3 +34,6 @@ spec:
   ports:
     - {name: https, port: 7500}
     - {name: cluster, port: 7501}
+    {{- with .Values.service.nameServerPort }}
+    - {name: name-server, port: {{ . }}}
+    {{- end }}

@@ -71,7 +71,7 @@ pub(super) fn describe(view: &State, command: &BusCommand) -> AuditedChange {
         }
         BusCommand::Decide { reader, at, decision } => {
             let action = if *decision == Decision::Skip { "event.skip" } else { "event.retry" };
-            let event = view.readers.get(reader).and_then(|reader| reader.stop.as_ref()?.event.clone());
+            let event = view.readers.get(reader).and_then(|reader| reader.undecided()?.event.clone());
             let after = json!({ "queue": at.queue, "from": at.offsets.start, "until": at.offsets.end, "event": event });
             AuditedChange::new(action, reader, Value::Null, after)
         }
@@ -87,6 +87,13 @@ pub(super) fn describe(view: &State, command: &BusCommand) -> AuditedChange {
                 ),
                 None => AuditedChange::new("bus.cancel_replay", bus, Value::Null, json!({ "rules": names })),
             }
+        }
+        BusCommand::LockDeadLetters { reader, .. } => {
+            AuditedChange::new("dead_letter.lock", reader, Value::Null, Value::Null)
+        }
+        BusCommand::CloseDeadLetters { reader, decision, closed, .. } => {
+            let action = if *decision == Decision::Skip { "dead_letter.discard" } else { "dead_letter.resend" };
+            AuditedChange::new(action, reader, Value::Null, json!({ "count": closed.count }))
         }
         BusCommand::At { command, .. } => describe(view, command),
         BusCommand::Move { .. } | BusCommand::Assign { .. } | BusCommand::Revoke { .. } | BusCommand::Record { .. } => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use actix_web::HttpRequest;
-use actix_web::http::header::CONTENT_TYPE;
+use actix_web::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use actix_web::web::{self, Data, Path, Payload};
 use causeway_api::bus_event::{CancelReplay, EventQuery, EventView, PutEventsAnswer, StartReplay};
 use causeway_api::change::ChangeQuery;
@@ -28,12 +28,13 @@ use percent_encoding::percent_decode;
 
 use super::objects::{self, Noun};
 use crate::http::answer::{Answer, Error, RequestFault, json};
-use crate::http::body::{read_bytes, read_json, read_query};
+use crate::http::body::{read_decoded, read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::{reverse_proxy, routing};
 use crate::state::AppState;
 
 const USUAL_EVENTS: u32 = 100;
+const MOST_WARNINGS: usize = 20;
 const MOST_EVENTS: u32 = 1_000;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
@@ -48,6 +49,9 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 
 /// The bus to which a user may put events. Users who are limited to some names or topics may use those.
 pub(crate) fn open_bus(view: &State, who: &Identity, name: &str) -> Result<Arc<BusSpec>, Error> {
+    if let Some(bus) = objects::bus(view, name).ok().filter(|bus| who.is_team_bus(view, bus)) {
+        return Ok(bus);
+    }
     if let ObjectId::Bus(name) = Noun::Bus.id(name)? {
         who.expect_included(&name)?;
     }
@@ -66,7 +70,7 @@ async fn put(
 ) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
     let bus = open_bus(&site.context.cluster.view(), &who, &name)?;
-    let body = read_bytes(&request, payload, MAXIMUM_REQUEST_BYTES).await?;
+    let body = read_decoded(&request, payload, MAXIMUM_REQUEST_BYTES).await?;
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let is_structured =
         content_type.is_some_and(|kind| kind.to_ascii_lowercase().starts_with("application/cloudevents"));
@@ -84,6 +88,14 @@ async fn put(
     };
     let stamp = site.context.buses.stamp(&bus, who.address);
     let (mut accepted, mut faults) = (Vec::with_capacity(events.len()), Vec::new());
+    let warnings = events.iter().enumerate().flat_map(|(number, members)| {
+        members.iter().flat_map(cloud_event::warnings).map(move |why| format!("events[{number}]: {why}"))
+    });
+    let is_encoded = request.headers().get(CONTENT_ENCODING).is_some_and(|name| {
+        !["gzip", "identity"].iter().any(|known| name.as_bytes().eq_ignore_ascii_case(known.as_bytes()))
+    });
+    let encoding = is_encoded.then(|| "the body is stored as it came: only the encoding gzip is undone".to_owned());
+    let warnings = encoding.into_iter().chain(warnings).take(MOST_WARNINGS).collect();
     for (number, members) in events.into_iter().enumerate() {
         match members.and_then(|members| NewEvent::accept(members, &stamp)) {
             Ok(event) => accepted.push(event),
@@ -95,13 +107,13 @@ async fn put(
     if !faults.is_empty() {
         return Err(Error::Invalid(faults));
     }
-    store(&site, &bus, if dry_run { &[] } else { &accepted }).await
+    store(&site, &bus, if dry_run { &[] } else { &accepted }, warnings).await
 }
 
 /// An event whose attributes are headers.
 fn binary(request: &HttpRequest, content_type: Option<&str>, body: &[u8]) -> Members<'static> {
     let attributes = request.headers().iter().filter_map(|(name, value)| {
-        let value = quoted(&percent_decode(value.as_bytes()).decode_utf8_lossy());
+        let value = quoted(&percent_decode(&unquoted(value.as_bytes())).decode_utf8_lossy());
         Some((Cow::Owned(name.as_str().strip_prefix("ce-")?.to_owned()), Cow::Owned(value)))
     });
     let mut members: Members<'static> = attributes.collect();
@@ -111,13 +123,20 @@ fn binary(request: &HttpRequest, content_type: Option<&str>, body: &[u8]) -> Mem
     members
 }
 
-async fn store(site: &AppState, bus: &BusSpec, events: &[NewEvent]) -> Answer {
+/// The content of a header that is a quoted string of RFC 7230; any other value as it is.
+fn unquoted(value: &[u8]) -> Cow<'_, [u8]> {
+    let [b'"', content @ .., b'"'] = value else { return value.into() };
+    let mut bytes = content.iter().copied();
+    std::iter::from_fn(|| bytes.next().and_then(|byte| if byte == b'\\' { bytes.next() } else { Some(byte) })).collect()
+}
+
+async fn store(site: &AppState, bus: &BusSpec, events: &[NewEvent], warnings: Vec<String>) -> Answer {
     let written = objects::put_events(site, bus, events).await;
     let stored = written.iter().filter(|written| written.is_ok()).count();
     let count =
         format!("{stored} of {} are known to be stored", counted(u64::try_from(events.len()).unwrap_or(0), "event"));
     match written.into_iter().find_map(Result::err) {
-        None => Ok(json(&PutEventsAnswer { stored })),
+        None => Ok(json(&PutEventsAnswer { stored, warnings })),
         Some(NotWritten::Refused(why)) => {
             Err(Error::field(ErrorCode::InvalidEvent, "body", format!("the broker refuses an event: {why}; {count}")))
         }
@@ -132,7 +151,7 @@ async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> A
         .headers()
         .iter()
         .filter_map(|(name, value)| Some((name.as_str(), str::from_utf8(value.as_bytes()).ok()?)));
-    let sender = request.peer_addr().map(|peer| peer.ip());
+    let sender = reverse_proxy::client(&request);
     let (method, query) = (request.method().as_str(), request.query_string());
     let mut call = webhook::Request { method, query, headers: headers.collect(), sender, body: &[] };
     let (view, token) = (site.context.cluster.view(), call.token().unwrap_or_default());
@@ -147,25 +166,30 @@ async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> A
     call.check(source.settings)
         .map_err(|what| Error::Forbidden(format!("source {} does not accept this {what}", source.name)))?;
     let bus = Arc::clone(&source.bus);
-    let body = read_bytes(&request, payload, MAXIMUM_EVENT_BYTES).await?;
+    let body = read_decoded(&request, payload, MAXIMUM_EVENT_BYTES).await?;
     call.body = &body;
     let (account, stamp) = (Account::of(&view, &bus.topic.instance), site.context.buses.stamp(&bus, sender));
     let event = call.event(&crate::http::answer::random_id().to_ascii_lowercase(), &source, &account, &stamp);
     let id = event.id.parse();
-    let mut answer = store(&site, &bus, &[event]).await?;
+    let mut answer = store(&site, &bus, &[event], Vec::new()).await?;
     answer
         .headers_mut()
         .insert(actix_web::http::header::HeaderName::from_static("x-causeway-event-id"), id.unwrap_or(0.into()));
     Ok(answer)
 }
 
-async fn list(site: Data<AppState>, request: HttpRequest, name: Path<String>) -> Answer {
-    Ok(json(&query(&site, &name, &read_query(&request)?).await?))
+async fn list(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
+    Ok(json(&query(&site, &who, &name, &read_query(&request)?).await?))
 }
 
 /// Finds events by their id, or lists those of a time span.
-pub(crate) async fn query(site: &AppState, bus: &str, query: &EventQuery) -> Result<List<EventView>, Error> {
-    let view = site.context.cluster.view();
+pub(crate) async fn query(
+    site: &AppState,
+    who: &Identity,
+    bus: &str,
+    query: &EventQuery,
+) -> Result<List<EventView>, Error> {
+    let view = site.bus_view(who);
     let (bus, buses) = (objects::bus(&view, bus)?, &site.context.buses);
     let limit = query.limit.unwrap_or(USUAL_EVENTS);
     if !(1..=MOST_EVENTS).contains(&limit) {
@@ -175,6 +199,9 @@ pub(crate) async fn query(site: &AppState, bus: &str, query: &EventQuery) -> Res
     if let Some(id) = &query.id {
         let mut items = buses.find(&bus, id).await?;
         items.retain(|event| query.source.as_ref().is_none_or(|source| event.source == *source));
+        for event in &mut items {
+            event.rules.retain(|trace| rule_ids(&view, &bus, std::slice::from_ref(&trace.rule)).is_ok());
+        }
         return Ok(List { items, next: None });
     }
     let rule = rule_ids(&view, &bus, query.rule.as_slice())?.pop().and_then(|id| view.catalog.rules.get(&id));
@@ -204,7 +231,7 @@ async fn replay(
 ) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
     let StartReplay { rules, from, until } = read_json(&request, payload).await?;
-    let view = site.context.cluster.view();
+    let view = site.bus_view(&who);
     let bus = objects::bus(&view, &name)?;
     let checks = [
         (rules.is_empty(), "rules", "name at least one rule"),
@@ -244,7 +271,7 @@ async fn cancel_replay(
 ) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
     let CancelReplay { rules } = read_json(&request, payload).await?;
-    let view = site.context.cluster.view();
+    let view = site.bus_view(&who);
     let rules = rule_ids(&view, &*objects::bus(&view, &name)?, &rules)?;
     let effects = rules
         .iter()

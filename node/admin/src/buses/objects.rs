@@ -85,8 +85,14 @@ impl Noun {
     }
 
     /// Reads and checks the body of a request.
-    pub(crate) async fn read(self, site: &AppState, request: &HttpRequest, payload: Payload) -> Result<Object, Error> {
-        let view = site.context.cluster.view();
+    pub(crate) async fn read(
+        self,
+        site: &AppState,
+        who: &Identity,
+        request: &HttpRequest,
+        payload: Payload,
+    ) -> Result<Object, Error> {
+        let view = site.bus_view(who);
         let checker = Checker::new(&site.context.buses, &view);
         let checked = match self {
             Self::Bus => checker.bus(&read_json(request, payload).await?).map(Arc::new).map(Object::Bus),
@@ -123,12 +129,32 @@ pub(crate) fn bus(view: &State, name: &str) -> Result<Arc<BusSpec>, Error> {
     }
 }
 
+/// Checks whether a user can store an object in the whole state.
+pub(crate) fn check(
+    site: &AppState,
+    who: &Identity,
+    whole: &State,
+    object: &Object,
+    expected: Option<u64>,
+) -> Result<(), Error> {
+    site.check_version(Command::Bus(BusCommand::Delete { id: object.id() }).since())?;
+    who.expect_owned(whole, object)?;
+    crate::http::quota::check_object(who, whole, object)?;
+    let Err(refusal) = whole.check_put(object, expected) else { return Ok(()) };
+    if let Refusal::Bus(about) = &refusal
+        && let BusRefusal::TopicOfBus { object: writer, bus } = &**about
+        && [writer, &ObjectId::Bus(bus.clone())].into_iter().any(|id| *id != object.id() && !who.owns(whole, id))
+    {
+        return Err(Error::Forbidden(format!("a topic of {} is used by somebody else: name another one", object.id())));
+    }
+    Err(refusal.into())
+}
+
 /// Creates or changes an object. A new bus gets its topic first. A rule or a source gets the ends of the queues that it
 /// reads, so that it sees every event that is stored after the answer, and none from before the request.
 pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expected: Option<u64>) -> Result<(), Error> {
     let (view, buses, id) = (site.context.cluster.view(), &site.context.buses, object.id());
-    site.check_version(Command::Bus(BusCommand::Delete { id: id.clone() }).since())?;
-    view.check_put(&object, expected)?;
+    check(site, who, &view, &object, expected)?;
     let own_bus = match &object {
         Object::Bus(bus) => Some(Arc::clone(bus)),
         Object::Stream(stream) => stream.own_bus(),

@@ -207,6 +207,7 @@ async fn backup(site: Data<AppState>, request: HttpRequest) -> Answer {
             nothing_done: true,
         },
     })?;
+    site.context.nodes.backup_at.store(at.0.unsigned_abs() / 1_000, std::sync::atomic::Ordering::Relaxed);
     Ok(HttpResponse::Ok()
         .content_type("application/octet-stream")
         .insert_header((APPLIED_INDEX, taken.applied.to_string()))

@@ -2,7 +2,10 @@
 
 import { language, t } from "./texts.js";
 
-const KEY = "causeway-session";
+// The path below which a reverse proxy serves the node; empty for none. Other clusters may have the same origin.
+export const base = new URL("..", import.meta.url).pathname.slice(0, -1);
+
+const KEY = `causeway-session${base}`;
 // Longer than the node waits for instances.
 const TIMEOUT = 60000;
 const ROLES = ["viewer", "operator", "admin"];
@@ -37,7 +40,7 @@ export async function open({ method = "GET", to, query, body, version, signal = 
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const json = typeof body === "string" ? body : JSON.stringify(body);
   const options = { method, headers, body: json, cache: "no-store", redirect: "error", signal };
-  const response = await fetch(withQuery(to, query), options).catch(() => Promise.reject(unanswered()));
+  const response = await fetch(withQuery(base + to, query), options).catch(() => Promise.reject(unanswered()));
   if (response.ok) return response;
   const answer = await response
     .json()
@@ -110,4 +113,9 @@ export function may(role) {
 // True if the user has a role for the whole cluster.
 export function mayAll(role) {
   return may(role) && session.identity.sees_everything;
+}
+
+// True if the user has a role for all buses, or owns some.
+export function mayBuses(role) {
+  return mayAll(role) || (may(role) && Boolean(session.identity.buses));
 }

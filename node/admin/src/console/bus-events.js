@@ -6,7 +6,7 @@ import { el, put } from "./elements.js";
 import { Form, submitting } from "./form.js";
 import * as format from "./format.js";
 import { block, indented } from "./message.js";
-import { actions, aside, button, code, empty, fill, table } from "./parts.js";
+import { actions, aside, button, code, empty, fill, notice, table } from "./parts.js";
 import { badge } from "./states.js";
 import { t } from "./texts.js";
 
@@ -100,6 +100,7 @@ function trace(event) {
       el("b", {}, event.id),
       aside(t("stored {} in {} at offset {}", format.dateTime(event.stored_at), event.queue, event.offset)),
     ),
+    event.warnings?.map((warning) => notice("warning", warning)),
     table(columns, steps, { none: t("The bus has no rule.") }),
     block(indented(event.event) ?? event.event, t("Event")),
   );

@@ -1,15 +1,16 @@
-// Forms of buses and their objects. The node says which types of targets there are, and which parameters they have.
+// Forms of buses and their objects.
 
-import { get, names, path, read } from "./api.js";
+import { names, path, read, send, session } from "./api.js";
 import { change, saving } from "./change.js";
+import { el } from "./elements.js";
+import { Form } from "./form.js";
 import { secretInput } from "./instances.js";
+import { typeFields } from "./parameters.js";
+import { actions, button, fill, notice } from "./parts.js";
 import { t } from "./texts.js";
 
 export const nameField = (existing) => ({ path: "name", label: t("Name"), required: true, fixed: Boolean(existing) });
 const DESCRIPTION = { path: "description", label: t("Description"), more: true };
-// Parameters that few targets need.
-const RARE =
-  /^(ca_certificate|token|api_key|client_|method|headers|query|sasl_|security_|addressing|message_id|sharding_key|properties|tls)/;
 
 export async function existingObject(to) {
   const { answer, version } = await read({ to });
@@ -32,7 +33,7 @@ export async function editObject(kind, segments, title, form) {
 export function editBus(name) {
   return editObject("buses", [name], t("New bus"), async (existing) => ({
     fields: [
-      nameField(existing),
+      { ...nameField(existing), example: session.identity.buses?.join(", ") },
       {
         path: "instance",
         label: t("Instance that keeps its events"),
@@ -48,9 +49,32 @@ export function editBus(name) {
   }));
 }
 
+// Tries the pattern of a form on an event, and stores nothing.
+export function patternTest(form) {
+  const sample = new Form([{ path: "event", label: t("Event as JSON"), kind: "area" }], {
+    event: '{"source": "shop", "type": "order.paid", "data": {"amount": 20}}',
+  });
+  const result = el("div", { role: "status" });
+  const test = () =>
+    fill(result, t("Checking …"), async () => {
+      const body = { filter: { pattern: form.read().pattern ?? "{}" }, event: sample.read().event ?? "" };
+      const [{ outcome, why }] = (await send({ method: "POST", to: "/v1/rules:test", body })).rules;
+      return outcome === "kept"
+        ? notice("ok", t("The event matches."))
+        : notice("warning", t("The event does not match."), " ", why);
+    });
+  return el(
+    "details",
+    {},
+    el("summary", {}, t("Test the pattern")),
+    el("div", { class: "stack" }, sample.node, actions(button(t("Test"), test)), result),
+  );
+}
+
 export function editRule(bus, name) {
   return editObject("rules", [bus, name], t("New rule"), (existing) => ({
     value: { bus },
+    beside: patternTest,
     fields: [
       nameField(existing),
       {
@@ -90,7 +114,7 @@ export function originFields(prefix, existing, instances, connections) {
       hint: t("Leave it empty for any."),
     }),
     of("schedule", "cron", { label: t("Cron expression"), required: true, example: "0 */5 * * * *" }),
-    of("schedule", "time_zone", { label: t("Time zone"), example: "GMT+8:00" }),
+    of("schedule", "time_zone", { label: t("Time zone"), example: "Asia/Shanghai" }),
     of("schedule", "data", { label: t("Data as JSON"), kind: "area" }),
     of("kafka", "connection", { label: t("Connection"), kind: "select", options: connections, required: true }),
     of("kafka", "topic", { label: t("Topic"), required: true }),
@@ -120,55 +144,6 @@ export function editSource(bus, name) {
       request: ({ kind, ...value }) => saving("/v1/sources", existing)(value),
     };
   });
-}
-
-// Types and parameters are stored as they were written: by any alias, in any case.
-const plain = (name) => name.toLowerCase().replace(/[^a-z0-9.]/g, "");
-const isCalled = ({ name, aliases }, written) => [name, ...aliases].map(plain).includes(plain(written));
-
-// The choice of a type, and a field for each parameter that is shown while a type with it is chosen.
-async function typeFields(isWanted, existing) {
-  const isOffered = (type) =>
-    existing ? isCalled(type, existing.type) : type.is_built && type.parameters.some(isWanted);
-  const types = (await get("/v1/target-types")).items.filter(isOffered);
-  const key = (parameter) =>
-    Object.keys(existing?.parameters ?? {}).find((written) => isCalled(parameter, written)) ?? parameter.name;
-  // A value that is sealed as a whole stays so when it is replaced.
-  const isSealed = (parameter) => existing?.parameters?.[key(parameter)] === "******";
-  const fields = types.flatMap((type) =>
-    type.parameters
-      .filter((parameter) => isWanted(parameter) && !parameter.name.endsWith("."))
-      .map((parameter) => ({
-        path: ["parameters", key(parameter)],
-        label: parameter.name,
-        written: parameter.is_secret ? undefined : (secret) => ({ secret }),
-        kind:
-          parameter.is_secret || isSealed(parameter)
-            ? "secret"
-            : parameter.is_per_event || typeof existing?.parameters?.[key(parameter)] === "object"
-              ? "rule"
-              : parameter.name === "ca_certificate"
-                ? "area"
-                : "text",
-        short: true,
-        unset: t("Default"),
-        hint:
-          ["url", "address", "bootstrap_servers"].includes(parameter.name) &&
-          t("It must be on the allow-list: see Event buses, Connections and allow-list."),
-        more: RARE.test(parameter.name) || (type.name === "http" && !["url", "body"].includes(parameter.name)),
-        when: (value) => isCalled(type, value.type),
-      })),
-  );
-  return [
-    {
-      path: "type",
-      label: t("Type"),
-      kind: "select",
-      options: types.map((type) => type.name),
-      fixed: Boolean(existing),
-    },
-    ...fields,
-  ];
 }
 
 export async function targetFields(existing) {

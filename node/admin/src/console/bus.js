@@ -1,9 +1,11 @@
 // One bus: its rules with their targets, its sources, and its events.
 
-import { get, list, mayAll, path } from "./api.js";
+import { base, get, list, mayBuses, path, send } from "./api.js";
+import { charts } from "./bus-charts.js";
 import { showEvents } from "./bus-events.js";
 import { editBus, editRule, editSource, editTarget, removeTarget } from "./bus-forms.js";
-import { change, prepared, remove } from "./change.js";
+import { change, prepared, remove, report } from "./change.js";
+import { showDeadLetters, targetOf } from "./dead-letters.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
 import {
@@ -15,6 +17,7 @@ import {
   empty,
   heading,
   help,
+  link,
   notice,
   section,
   table,
@@ -30,26 +33,34 @@ export default async function show(page) {
   // Its targets have followed the link of its instance, if that has moved.
   const instance = status.find(({ rule, state }) => rule && state === "running")?.instance ?? settings.instance;
   const node = el("div", { class: "view" });
-  const buttons = mayAll("operator") && [
+  const buttons = mayBuses("operator") && [
     button(
       t("Edit"),
       prepared(() => editBus(name)),
     ),
     button(t("Delete"), () => remove(t("Delete bus {}", name), to, { typed: name, after: "/buses" })),
   ];
-  const isEvents = page.query.tab === "events" && mayAll("operator");
-  const parts = tabs(
-    `/buses/${name}`,
-    [["rules", t("Rules and sources")], mayAll("operator") && ["events", t("Events")]],
-    isEvents ? "events" : "rules",
-  );
+  const all = [
+    ["rules", t("Rules and sources")],
+    ["charts", t("Charts")],
+    ...(mayBuses("operator")
+      ? [
+          ["events", t("Events")],
+          ["dead-letters", t("Dead letters")],
+        ]
+      : []),
+  ];
+  const [tab] = all.find(([key]) => key === page.query.tab) ?? all[0];
+  const parts = tabs(`/buses/${name}`, all, tab);
   put(page.root, heading(name, format.joined(t("kept on {}", instance), settings.description), buttons), parts, node);
-  if (isEvents) return showEvents(name, node);
+  if (tab === "events") return showEvents(name, node);
+  if (tab === "charts") return put(node, charts(page, to));
+  if (tab === "dead-letters") return showDeadLetters(page, to, node);
   const own = async (kind) => (await list(`/v1/${kind}`)).filter((item) => item.settings.bus === name);
   await page.load(async () => {
     const [rules, sources] = await Promise.all([own("rules"), own("sources")]);
     const add = (label, edit) =>
-      mayAll("operator") &&
+      mayBuses("operator") &&
       button(
         label,
         prepared(() => edit(name)),
@@ -70,7 +81,8 @@ export default async function show(page) {
 // Why a target or source stands still, what it has lost, and the decisions about it.
 export function trouble(status, to) {
   if (!status) return null;
-  const { counts, stop, why, replay_events: replaying } = status;
+  const { counts, why, replay_events: replaying, open_dead_letters: letters } = status;
+  const stop = status.stop ?? status.retrying;
   const decide = (label, skip) => {
     const body = { target: status.rule ? status.name : undefined, stop, skip };
     return button(
@@ -87,19 +99,31 @@ export function trouble(status, to) {
     );
   };
   const lost = format.joined(
-    counts.dead_letters > 0 && t("Dead letters: {}", format.count(counts.dead_letters)),
     counts.dropped > 0 && t("Dropped: {}", format.count(counts.dropped)),
     counts.missing > 0 && t("Gone before they were read: {}", format.count(counts.missing)),
     replaying > 0 && t("Left to replay: {}", format.count(replaying)),
   );
-  if (!why && !lost) return null;
-  const stopped = stop?.event && t("It has stopped at event {}.", stop.event);
+  if (!why && !lost && !letters) return null;
+  const stopped =
+    stop?.event &&
+    (status.stop ? t("It has stopped at event {}.", stop.event) : t("It waits at event {}.", stop.event));
+  const view = status.is_event_stream ? `/event-streams/${status.name}` : `/buses/${status.bus}?tab=dead-letters`;
   return notice(
     why ? status.state : "warning",
     why && el("p", {}, why, " ", help(status.code), " ", stopped),
     lost,
-    stop && mayAll("operator") && actions(decide(t("Retry"), false), decide(t("Skip"), true)),
+    letters && el("p", {}, link(view, t("Open dead letters: {}", format.count(letters)))),
+    stop && mayBuses("operator") && actions(decide(t("Retry"), false), decide(t("Skip"), true)),
   );
+}
+
+export function testButton(status) {
+  const target = targetOf(status);
+  const test = async () => {
+    const { passed, finding } = await send({ method: "POST", to: "/v1/targets:test", body: { target } });
+    return el("p", {}, badge(passed ? "ok" : "failed"), " ", finding);
+  };
+  return button(t("Test"), () => report(`${t("Test")} ${target}`, t("Checking …"), test), "quiet", target);
 }
 
 export const figures = (statusOf) => [
@@ -123,8 +147,9 @@ function rule({ settings: { bus, name, pattern, enabled, description, targets = 
     [t("Event target"), (target) => [target.id, aside(place(target))]],
     ...figures(statusOf),
     [t("Retries"), (target) => format.count(statusOf(target)?.counts.retries) ?? "–", "number"],
-    mayAll("operator") &&
+    mayBuses("operator") &&
       actionColumn(({ id }) => [
+        testButton({ bus, rule: name, name: id }),
         button(
           t("Edit"),
           prepared(() => editTarget(bus, name, id)),
@@ -140,7 +165,7 @@ function rule({ settings: { bus, name, pattern, enabled, description, targets = 
       ]),
   ];
   const buttons =
-    mayAll("operator") &&
+    mayBuses("operator") &&
     actions(
       button(
         t("Add target"),
@@ -174,7 +199,9 @@ function rule({ settings: { bus, name, pattern, enabled, description, targets = 
 
 export const origin = ({ settings: { rocketmq, kafka, schedule, webhook }, webhook_path: hook }) => {
   if (webhook)
-    return hook ? el("details", {}, el("summary", {}, t("Webhook")), code(location.origin + hook)) : t("Webhook");
+    return hook
+      ? el("details", {}, el("summary", {}, t("Webhook")), code(location.origin + base + hook))
+      : t("Webhook");
   return rocketmq
     ? `RocketMQ · ${format.end(rocketmq)}`
     : kafka
@@ -189,7 +216,7 @@ function sourceTable(sources) {
   const columns = [
     [t("Event source"), (source) => [source.name, el("div", { class: "aside" }, origin(source))]],
     ...figures(({ status }) => status?.[0]),
-    mayAll("operator") &&
+    mayBuses("operator") &&
       actionColumn((source) => [
         button(
           t("Edit"),

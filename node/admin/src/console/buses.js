@@ -1,6 +1,6 @@
 // All event buses, and what their targets share: connections, API destinations, secrets, the allow-list.
 
-import { get, list, mayAll, path } from "./api.js";
+import { get, list, mayAll, mayBuses, path, session } from "./api.js";
 import { editAllowList, editBus, editConnection, editDestination, editSecret } from "./bus-forms.js";
 import { prepared, remove } from "./change.js";
 import { el, put, update } from "./elements.js";
@@ -15,7 +15,7 @@ export default async function show(page) {
   const node = el("div", { class: "view" });
   const isShared = page.query.tab === "shared";
   const create =
-    mayAll("operator") &&
+    mayBuses("operator") &&
     button(
       t("New bus"),
       prepared(() => editBus()),
@@ -57,6 +57,7 @@ async function buses() {
     [t("Targets"), sum(() => 1), "number"],
     [t("Lag"), sum((reader) => reader.lag_events), "number"],
     [t("Delivered"), sum((reader) => reader.counts.delivered), "number"],
+    [t("Dead letters"), sum((reader) => reader.open_dead_letters ?? 0), "number"],
   ];
   return table(columns, await list("/v1/buses"), { none: t("No bus yet.") });
 }
@@ -79,12 +80,12 @@ async function shared() {
     const columns = [
       [t("Name"), ({ name, settings }) => [name, aside(settings.description)]],
       column,
-      mayAll(role) && actionColumn(buttons),
+      mayBuses(role) && actionColumn(buttons),
     ];
     return section(
       [
         title,
-        mayAll(role) &&
+        mayBuses(role) &&
           button(
             add,
             prepared(() => edit()),
@@ -124,7 +125,7 @@ async function shared() {
       [t("Written in parameters as"), ({ name }) => code(`secret:${name}`)],
       editSecret,
       t("New secret"),
-      "admin",
+      session.identity.buses ? "operator" : "admin",
     ),
   ];
 }

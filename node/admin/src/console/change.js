@@ -45,6 +45,7 @@ export function shownOnce(...pairs) {
 //   fields, value           the form, if the change needs one, and the request that it starts with
 //   beside(form)            more below the form
 //   request(value)          what is sent
+//   send(request)           sends it, if that takes more than one request
 //   plan(answer, value)     shows the answer of the dry run; its effects by default
 //   effects                 sentences in place of a dry run, for requests that have none
 //   danger, typed           it cannot be undone; a name that the user has to type
@@ -126,7 +127,7 @@ export function change(options) {
     put(body, el("p", { class: "empty", role: "status" }, t("Working …")));
     changing.now = true;
     try {
-      const answer = await send(request);
+      const answer = await (options.send ?? send)(request);
       const result = options.done?.(answer, value);
       if (result) return show(result);
       close();

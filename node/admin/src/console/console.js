@@ -3,7 +3,7 @@
 // A view is a module whose default export takes a Page. Reading order: api, live, elements, parts, form, change, then
 // any view.
 
-import { may, mayAll, session, signOut } from "./api.js";
+import { base, may, mayAll, mayBuses, session, signOut } from "./api.js";
 import { changing } from "./change.js";
 import { el, put, setText, update } from "./elements.js";
 import * as format from "./format.js";
@@ -15,15 +15,16 @@ import { language, setLanguage, t } from "./texts.js";
 
 const find = (id) => document.getElementById(id);
 const anybody = () => true;
+const hasStreams = () => !session.identity.has_only_buses;
 
 // Address, label, who sees it, and its views: of the list, of one item, and of a form.
 const SECTIONS = [
   ["", t("Overview"), anybody, "./overview.js"],
-  ["streams", t("Streams"), anybody, "./streams.js", "./stream.js", "./stream-form.js"],
-  ["links", t("Links"), anybody, "./links.js", "./link.js"],
-  ["sites", t("Sites"), anybody, "./sites.js", "./site.js"],
-  ["event-streams", t("Event streams"), () => mayAll("viewer"), "./event-streams.js"],
-  ["buses", t("Event buses"), () => mayAll("viewer"), "./buses.js", "./bus.js"],
+  ["streams", t("Streams"), hasStreams, "./streams.js", "./stream.js", "./stream-form.js"],
+  ["links", t("Links"), hasStreams, "./links.js", "./link.js"],
+  ["sites", t("Sites"), hasStreams, "./sites.js", "./site.js"],
+  ["event-streams", t("Event streams"), () => mayBuses("viewer"), "./event-streams.js", "./event-streams.js"],
+  ["buses", t("Event buses"), () => mayBuses("viewer"), "./buses.js", "./bus.js"],
   ["messages", t("Messages"), () => may("operator"), "./messages.js"],
   ["instances", t("Instances"), anybody, "./instances.js"],
   ["networks", t("Networks"), anybody, "./networks.js"],
@@ -163,12 +164,12 @@ function showTools(theme = localStorage.getItem("causeway-theme")) {
       THEMES[current],
     ),
     identity && el("span", { class: "user" }, format.joined(identity.user, format.ROLES[identity.role])),
-    identity && button(t("Sign out"), () => signOut().then(() => location.replace("/")), "quiet"),
+    identity && button(t("Sign out"), () => signOut().then(() => location.replace(`${base}/`)), "quiet"),
   );
 }
 
 showTools();
-if (location.pathname.startsWith("/errors/")) {
+if (location.pathname.startsWith(`${base}/errors/`)) {
   await (await import("./error-page.js")).default(find("main"));
 } else {
   await enter(find("main"));

@@ -1,6 +1,6 @@
 // The page of an error code, made from the little Markdown that these pages use. It needs no session.
 
-import { open } from "./api.js";
+import { base, open } from "./api.js";
 import { el, put } from "./elements.js";
 import { block } from "./message.js";
 import { code, table } from "./parts.js";
@@ -14,7 +14,7 @@ function inline(text) {
     if (piece.startsWith("**")) return el("b", {}, inline(piece.slice(2, -2)));
     const [, label, target] = /^\[(.+)\]\((.+)\)$/s.exec(piece);
     const other = /(CWY-\d{4})\.md$/.exec(target);
-    if (other) return el("a", { href: `/errors/${other[1]}` }, inline(label));
+    if (other) return el("a", { href: `${base}/errors/${other[1]}` }, inline(label));
     return [
       inline(label),
       " (",
@@ -52,7 +52,7 @@ function paragraph(text) {
 }
 
 export default async function show(main) {
-  const markdown = await (await open({ to: location.pathname })).text();
+  const markdown = await (await open({ to: location.pathname.slice(base.length) })).text();
   const parts = markdown.split(/^ *```.*\n?/m).map((part, position) =>
     position % 2
       ? block(part, t("Example"))

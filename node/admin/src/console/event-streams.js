@@ -1,22 +1,28 @@
 // Event streams: one source and one target of any type.
 
-import { list, mayAll, names, path } from "./api.js";
-import { editObject, existingObject, nameField, originFields, targetFields } from "./bus-forms.js";
-import { figures, origin, place, trouble } from "./bus.js";
+import { list, mayBuses, names, path } from "./api.js";
+import { charts } from "./bus-charts.js";
+import { editObject, existingObject, nameField, originFields, patternTest, targetFields } from "./bus-forms.js";
+import { figures, origin, place, testButton, trouble } from "./bus.js";
 import { change, prepared, remove, saving } from "./change.js";
+import { showDeadLetters } from "./dead-letters.js";
 import { el, put, update } from "./elements.js";
-import { actionColumn, aside, button, heading, table } from "./parts.js";
+import { actionColumn, aside, button, heading, link, table } from "./parts.js";
 import { t } from "./texts.js";
 
 export default async function show(page) {
   const node = el("div", { class: "view" });
+  if (page.name) {
+    put(page.root, heading(page.name), charts(page, to(page)), node);
+    return mayBuses("operator") && showDeadLetters(page, to(page), node);
+  }
   const intro = t("An event stream brings one source to one target, such as a topic to Kafka, HTTP or a database.");
   put(page.root, heading(t("Event streams"), intro, createButton(t("New event stream"), "primary")), node);
   await page.load(async () => update(node, streamTable(await list("/v1/event-streams"))), 2);
 }
 
 export const createButton = (label, style) =>
-  mayAll("operator") &&
+  mayBuses("operator") &&
   button(
     label,
     prepared(() => edit()),
@@ -29,11 +35,11 @@ function streamTable(streams) {
   const source = ({ settings: { source }, ...stream }) =>
     source.bus ? `${t("Bus")} · ${source.bus}` : origin({ ...stream, settings: source });
   const columns = [
-    [t("Name"), ({ name, settings }) => [name, aside(settings.about?.description)]],
+    [t("Name"), ({ name, settings }) => [link(`/event-streams/${name}`, name), aside(settings.about?.description)]],
     [t("Event source"), source],
     [t("Event target"), ({ settings }) => place(settings.target)],
     ...figures(({ status }) => status?.[0]),
-    mayAll("operator") && actionColumn(buttons),
+    mayBuses("operator") && actionColumn(buttons),
   ];
   return table(columns, streams, { none: t("None yet."), note: (stream) => trouble(stream.status?.[0], to(stream)) });
 }
@@ -47,6 +53,7 @@ function buttons(stream) {
     change({ title: `${label} ${name}`, confirm: label, request });
   };
   return [
+    testButton(stream),
     button(label, prepared(set), "quiet", name),
     button(
       t("Edit"),
@@ -90,6 +97,7 @@ function edit(name) {
     });
     const [type, ...target] = (await targetFields(existing?.value.target)).filter(Boolean).map(ofTarget);
     return {
+      beside: patternTest,
       value: { target: { type: "http" } },
       fields: [
         nameField(existing),

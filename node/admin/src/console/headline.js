@@ -5,7 +5,7 @@ import { moveOf, nodeState, word } from "./states.js";
 import { t } from "./texts.js";
 
 // Returns the state for the icon, the words, and whether they belong into the title of every view.
-export function summary({ totals, readers, links }) {
+export function summary({ totals, readers, links, open_dead_letters: letters, losing_readers: losing }) {
   const { states } = totals;
   const streams = (state) => format.streams(states[state]);
   const busReaders = (state) =>
@@ -19,6 +19,8 @@ export function summary({ totals, readers, links }) {
     readers.faulted && ["faulted", t("{} stopped: action needed", busReaders("faulted"))],
     states.blocked && ["blocked", t("{} interrupted, retrying", streams("blocked"))],
     readers.blocked && ["blocked", t("{} interrupted, retrying", busReaders("blocked"))],
+    losing && ["warning", t("Events were dropped or missed in the last hour")],
+    letters && ["warning", t("Open dead letters: {}", format.count(letters))],
     totals.failed_messages && ["warning", t("{} could not be copied", format.messages(totals.failed_messages))],
   ].find(Boolean);
   const all =

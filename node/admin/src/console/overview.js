@@ -1,6 +1,6 @@
 // The first view: whether anything needs attention, and what flows between which regions.
 
-import { may, mayAll } from "./api.js";
+import { may, mayAll, session } from "./api.js";
 import { el, update } from "./elements.js";
 import * as format from "./format.js";
 import { clusterProblems, summary } from "./headline.js";
@@ -17,7 +17,9 @@ export default function show(page) {
     const { totals, links, flows, readers } = overview;
     const { state, words } = summary(overview);
     const problems = clusterProblems(overview);
-    const troubled = readers.faulted || readers.blocked;
+    const troubled = Boolean(
+      readers.faulted || readers.blocked || overview.open_dead_letters || overview.losing_readers,
+    );
     update(
       page.root,
       el(
@@ -36,7 +38,9 @@ export default function show(page) {
           " · ",
           link("/event-streams", t("Event streams")),
         ),
-      totals.streams === 0 && links.length === 0 && firstSteps(overview),
+      session.identity.has_only_buses
+        ? !troubled && el("p", {}, link("/buses", t("Event buses"), "button primary"))
+        : totals.streams === 0 && links.length === 0 && firstSteps(overview),
       flows.length > 0 &&
         section(t("Replication between clusters"), el("ul", { class: "crossings" }, flows.map(crossing))),
       links.length > 0 && section(t("Links"), linkTable(links, overview.at)),

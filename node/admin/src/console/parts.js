@@ -1,6 +1,6 @@
 // What views are made of: headings, tables, facts, notices.
 
-import { Failure } from "./api.js";
+import { base, Failure } from "./api.js";
 import { el, put } from "./elements.js";
 import * as format from "./format.js";
 import { badge, shownState, tone } from "./states.js";
@@ -100,7 +100,11 @@ export function help(name) {
   const label = t("What to do about {}", name);
   return (
     /^CWY-\d{4}$/.test(name) &&
-    el("a", { class: "code", href: `/errors/${name}`, target: "_blank", "aria-label": label, title: label }, name)
+    el(
+      "a",
+      { class: "code", href: `${base}/errors/${name}`, target: "_blank", "aria-label": label, title: label },
+      name,
+    )
   );
 }
 

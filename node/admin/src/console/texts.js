@@ -8,7 +8,7 @@ export const locale = language === "zh" ? "zh-CN" : "en";
 
 const catalog =
   language === "zh"
-    ? await fetch("/assets/zh.json")
+    ? await fetch(new URL("zh.json", import.meta.url))
         .then((answer) => answer.json())
         .catch(() => ({}))
     : {};

@@ -7,10 +7,11 @@ import * as format from "./format.js";
 import { actionColumn, actions, aside, button, code, heading, sentences, table } from "./parts.js";
 import { t } from "./texts.js";
 
-function scope({ streams = [], topics = [] }) {
-  if (streams.length + topics.length === 0) return t("everything");
+function scope({ streams = [], topics = [], buses = [] }) {
+  if (streams.length + topics.length + buses.length === 0) return t("everything");
   return [
     streams.length > 0 && t("streams and links {}", streams.join(", ")),
+    buses.length > 0 && aside(t("buses {}", buses.join(", "))),
     topics.length > 0 && aside(t("topics {}", topics.join(", "))),
   ];
 }
@@ -72,10 +73,10 @@ function credentials({ name, has_token: hasToken, access_keys: keys }) {
 async function edit(name) {
   const to = name && path`/v1/users/${name}`;
   const existing = name && { to, ...(await read({ to })) };
-  const { role = "viewer", streams, topics } = existing?.answer ?? {};
+  const { role = "viewer", streams, topics, buses } = existing?.answer ?? {};
   change({
     title: existing ? t("Edit user {}", name) : t("New user"),
-    value: { name, role, streams, topics },
+    value: { name, role, streams, topics, buses },
     fields: [
       { path: "name", label: t("Name"), required: true, fixed: Boolean(existing) },
       {
@@ -100,6 +101,15 @@ async function edit(name) {
         kind: "list",
         example: "orders*",
         hint: t("Leave it empty for all."),
+      },
+      {
+        path: "buses",
+        label: t("Owns these buses"),
+        kind: "list",
+        example: "orders*",
+        hint: t(
+          "With connections and secrets of such names. The user then has only the streams and topics named here.",
+        ),
       },
     ],
     request: saving("/v1/users", existing),

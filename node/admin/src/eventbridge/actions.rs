@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use causeway_api::stream::{CreateStream, PlaceSettings};
-use causeway_core::bus::{EventStreamSpec, Stored};
+use causeway_core::bus::{EventStreamSpec, ObjectId, Stored};
 use causeway_core::command::{Command, ExpectedStream};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
@@ -130,6 +130,9 @@ impl Action<'_> {
 
     async fn create(&self) -> Answer {
         let name = Name::long(self.name()?).map_err(|error| Fault::invalid("EventStreamingName", error))?;
+        if self.who.is_team() && self.is_about_events() && !self.is_about_progress() {
+            return self.put_event_stream(None).await;
+        }
         self.who.expect_included(&name)?;
         if self.site.context.cluster.view().streams.contains_key(&name) {
             return Err(already_there(&name));
@@ -244,7 +247,7 @@ impl Action<'_> {
         let is_any =
             |place: &Option<PlaceSettings>, end: Option<_>| end.map_or(place.is_none(), |end| is_at(place, end));
         let events = view.catalog.streams.values().map(|stored| &*stored.spec).filter(|stream| {
-            self.who.sees_everything()
+            self.who.owns(&view, &ObjectId::Stream(stream.name.clone()))
                 && is_any(&source, stream.source.topic())
                 && is_any(&sink, stream.target.topic.as_ref())
                 && has_tags(&stream.about.labels)

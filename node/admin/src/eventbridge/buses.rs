@@ -34,7 +34,7 @@ use super::paging::page;
 use crate::buses::objects::store;
 use crate::http::permission;
 
-/// All actions with their required role and a description. But for `PutEvents`, they need a user who sees everything.
+/// All actions with their required role and a description. But for `PutEvents`, they need an owner of the bus.
 pub const BUS_ACTIONS: [(&str, Role, &str); 39] = [
     ("CreateEventBus", Role::Operator, "creates a bus on the instance of the bus default"),
     ("UpdateEventBus", Role::Operator, "changes the description of a bus"),
@@ -87,7 +87,7 @@ impl Action<'_> {
             permission::expect_role(self.who, role)?;
             return self.put_event_list().await;
         }
-        permission::expect_whole(self.who, role)?;
+        permission::expect_buses(self.who, role)?;
         let mut answer = self.dispatch(name).await;
         for _ in 1..ATTEMPTS {
             if !answer.as_ref().is_err_and(|fault| fault.code == ErrorCode::VersionConflict.to_string()) {
@@ -138,9 +138,9 @@ impl Action<'_> {
         }
     }
 
-    /// The whole state: these actions are for users who see everything.
+    /// The state with the buses of the user.
     fn state(&self) -> Arc<State> {
-        self.site.context.cluster.view()
+        self.site.bus_view(self.who)
     }
 
     fn checker<'v>(&'v self, view: &'v State) -> Checker<'v> {
@@ -148,6 +148,7 @@ impl Action<'_> {
     }
 
     async fn remove(&self, id: ObjectId) -> Result<(), Fault> {
+        self.who.expect_unshared(&self.site.context.cluster.view(), &id)?;
         self.site.change(self.who, Command::Bus(BusCommand::Delete { id })).await?;
         Ok(())
     }
@@ -181,7 +182,7 @@ impl Action<'_> {
             return Err(conflict("EventBusAlreadyExist", format!("The event bus [{name}] already exists.")));
         }
         let description = self.parameters.text("Description").unwrap_or_default().to_owned();
-        let request = PutBus { description, ..PutBus::new(name, home(&view)?.as_str()) };
+        let request = PutBus { description, ..PutBus::new(name, home(&self.site.context.cluster.view())?.as_str()) };
         let bus = Arc::new(self.checker(&view).bus(&request).map_err(|faults| refused("EventBus", &faults))?);
         store(self.site, self.who, Object::Bus(Arc::clone(&bus)), None).await?;
         Ok(Some(json!({ "EventBusARN": Account::of(&view, &bus.topic.instance).bus_arn(&bus.name) })))

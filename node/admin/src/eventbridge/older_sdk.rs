@@ -14,7 +14,7 @@ use super::buses::put_events;
 use super::fault::Fault;
 use super::parameters::Parameters;
 use super::signature::Claim;
-use super::{authenticate, origin_of, read_body, received};
+use super::{authenticate, base_url, read_body, received};
 use crate::http::answer::random_id;
 use crate::http::permission;
 use crate::state::AppState;
@@ -53,7 +53,7 @@ async fn answer(site: &AppState, request: &HttpRequest, action: &str, payload: P
     let who = authenticate(site, request, &Claim::of_older_sdk(received(request, &body), &name)?)?;
     drop(permit);
     let parameters = if name == "PutEvents" { Parameters::read("", b"") } else { Parameters::of_json(&body)? };
-    let action = Action { site, who: &who, parameters: &parameters, origin_of_request: &origin_of(request) };
+    let action = Action { site, who: &who, parameters: &parameters, origin_of_request: &base_url(request) };
     let data = if name == "PutEvents" {
         permission::expect_role(&who, Role::Operator)?;
         put_events(&action, &body).await?

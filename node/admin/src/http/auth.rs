@@ -216,7 +216,7 @@ pub(crate) fn owner(state: &State, secrets: &SecretStore, token: &str) -> Option
 
 /// Address of a client. Those without one (Unix sockets, tests) count as one client.
 pub(crate) fn address_of(request: &HttpRequest) -> IpAddr {
-    request.peer_addr().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.ip())
+    super::reverse_proxy::client(request).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
 }
 
 /// Token of an authenticated request.

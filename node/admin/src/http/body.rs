@@ -1,13 +1,15 @@
 //! Reads request bodies and queries: limited in size and time, without unknown fields, and with errors that name the
 //! invalid field.
 
+use std::io::Read as _;
 use std::time::Duration;
 
 use actix_web::HttpRequest;
-use actix_web::http::header::CONTENT_LENGTH;
+use actix_web::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use actix_web::web::{Bytes, Payload};
 use causeway_api::expected::reworded;
 use causeway_core::error_code::ErrorCode;
+use flate2::read::MultiGzDecoder;
 use serde::de::DeserializeOwned;
 
 use crate::http::answer::Error;
@@ -40,6 +42,25 @@ pub async fn read_bytes(request: &HttpRequest, payload: Payload, maximum_bytes: 
         Err(_) | Ok(Ok(Err(_))) => Err(incomplete()),
         Ok(Err(_)) => Err(Error::TooLarge { maximum_bytes }),
         Ok(Ok(Ok(bytes))) => Ok(bytes),
+    }
+}
+
+/// Like [`read_bytes`], and undoes `Content-Encoding: gzip`. The limit also applies to the result.
+pub(crate) async fn read_decoded(
+    request: &HttpRequest,
+    payload: Payload,
+    maximum_bytes: usize,
+) -> Result<Bytes, Error> {
+    let body = read_bytes(request, payload, maximum_bytes).await?;
+    if !request.headers().get(CONTENT_ENCODING).is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"gzip")) {
+        return Ok(body);
+    }
+    let (mut plain, limit) = (Vec::new(), u64::try_from(maximum_bytes + 1).unwrap_or(u64::MAX));
+    match MultiGzDecoder::new(&*body).take(limit).read_to_end(&mut plain) {
+        Ok(length) if length > maximum_bytes => Err(Error::TooLarge { maximum_bytes }),
+        Ok(_) => Ok(plain.into()),
+        // A proxy may have decoded it, and kept the header.
+        Err(_) => Ok(body),
     }
 }
 

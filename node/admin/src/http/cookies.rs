@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
+use super::reverse_proxy::is_secure;
 use crate::http::answer::Error;
 
 const KEY_HEADER: &str = "causeway-session";
@@ -89,7 +90,7 @@ impl Cookie {
 
     /// Has the cluster's id, because browsers share cookies between all ports of a host, such as those of tunnels.
     fn name(&self, request: &HttpRequest, state: &State) -> String {
-        let prefix = if request.app_config().secure() { "__Host-" } else { "" };
+        let prefix = if is_secure(request) { "__Host-" } else { "" };
         let cluster = state.cluster.map(|cluster| cluster.to_string()).unwrap_or_default();
         format!("{prefix}causeway-{}-{cluster}", self.purpose)
     }
@@ -128,7 +129,7 @@ impl Cookie {
 
     fn header(&self, request: &HttpRequest, state: &State, value: &str, lifetime: Duration) -> (HeaderName, String) {
         let (name, seconds, same_site) = (self.name(request, state), lifetime.as_secs(), self.same_site);
-        let secure = if request.app_config().secure() { ";Secure" } else { "" };
+        let secure = if is_secure(request) { ";Secure" } else { "" };
         (SET_COOKIE, format!("{name}={value};Path=/;Max-Age={seconds};HttpOnly;SameSite={same_site}{secure}"))
     }
 }

@@ -6,12 +6,13 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use actix_web::ResponseError;
 use actix_web::body::{EitherBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use actix_web::middleware::Next;
+use actix_web::{HttpResponse, ResponseError};
 
+use super::reverse_proxy;
 use crate::http::answer::Error;
 
 /// Allows the page to load its own files and to use its own API, nothing else.
@@ -21,11 +22,16 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 
 /// Middleware: checks `Host` and `Origin`, then adds the security headers to any response.
 pub(crate) async fn protect<B: MessageBody>(
-    request: ServiceRequest,
+    mut request: ServiceRequest,
     next: Next<B>,
 ) -> Result<ServiceResponse<EitherBody<B>>, actix_web::Error> {
+    if let Some(location) = reverse_proxy::strip_path(&mut request) {
+        return Ok(request
+            .into_response(HttpResponse::TemporaryRedirect().insert_header((header::LOCATION, location)).finish())
+            .map_into_right_body());
+    }
     // A webhook is meant for other sites. Its token is in the request, so a foreign page gains nothing.
-    let checked = if request.path() == causeway_bus::source::webhook::PATH {
+    let checked = if request.path() == causeway_bus::source::webhook::PATH || is_public(&request) {
         Ok(())
     } else if request.app_config().secure() {
         check_encrypted(request.headers())
@@ -38,6 +44,14 @@ pub(crate) async fn protect<B: MessageBody>(
     };
     add_headers(response.headers_mut());
     Ok(response)
+}
+
+/// True for a request from a page at the public address, and for one to that host from no page.
+fn is_public(request: &ServiceRequest) -> bool {
+    let Some(public) = reverse_proxy::public_origin(request.request()) else { return false };
+    let text = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
+    let host = |text: &str| Some(text.parse::<actix_web::http::Uri>().ok()?.host()?.to_ascii_lowercase());
+    text(header::ORIGIN).map_or_else(|| text(header::HOST).and_then(host) == host(public), |origin| origin == public)
 }
 
 /// Checks only the origin. With TLS a browser accepts only host names of the certificate, so no page can reach this

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::future::{Ready, ready};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use actix_web::dev::Payload;
@@ -24,6 +24,8 @@ use causeway_core::user::{Role, User, UserSpec};
 use crate::http::answer::{Error, RequestFault};
 use crate::http::scope::{Scope, letters_of_link, matched, topics_of_link};
 
+mod team;
+
 /// Authenticated user of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
@@ -35,6 +37,7 @@ pub struct Identity {
     pub address: Option<IpAddr>,
     /// All limits, in the order in which they were set. None of them is empty.
     scopes: Vec<Scope>,
+    team: Option<team::Team>,
 }
 
 impl Identity {
@@ -42,13 +45,18 @@ impl Identity {
     #[must_use]
     pub fn of(user: &User) -> Self {
         let UserSpec { name, role, streams, topics, .. } = user.spec.clone();
-        Self::administrator(name).narrowed(role, Scope { streams, topics })
+        let team = team::Team::of(&user.spec);
+        let scope = match team.as_ref().filter(|_| streams.is_empty()) {
+            Some(team) => Scope { streams, topics: team.topics.clone(), has_no_streams: true },
+            None => Scope { streams, topics, has_no_streams: false },
+        };
+        Self { team, ..Self::administrator(name).narrowed(role, scope) }
     }
 
     /// Owner of a token of the cluster itself.
     #[must_use]
     pub fn administrator(name: Name) -> Self {
-        Self { user: name, role: Role::Admin, is_temporary: false, address: None, scopes: Vec::new() }
+        Self { user: name, role: Role::Admin, is_temporary: false, address: None, scopes: Vec::new(), team: None }
     }
 
     /// Restricts the role, the streams and the topics.
@@ -61,8 +69,8 @@ impl Identity {
 
     /// Adds the address of the client.
     #[must_use]
-    pub fn asking_from(mut self, peer: Option<SocketAddr>) -> Self {
-        self.address = peer.map(|peer| peer.ip());
+    pub fn asking_from(mut self, address: Option<IpAddr>) -> Self {
+        self.address = address;
         self
     }
 
@@ -81,7 +89,7 @@ impl Identity {
     /// True if the user can use some topics only.
     #[must_use]
     pub fn is_limited_to_topics(&self) -> bool {
-        self.scopes.iter().any(|scope| !scope.topics.is_empty())
+        self.scopes.iter().any(|scope| scope.has_no_streams || !scope.topics.is_empty())
     }
 
     /// True if the user is limited to streams, and nobody has said which topics belong to them. Topics that were given
@@ -144,6 +152,9 @@ impl Identity {
     pub fn expect_included(&self, name: &Name) -> Result<(), Error> {
         if self.includes(name) {
             return Ok(());
+        }
+        if self.has_only_buses() {
+            return Err(self.lacks_bus());
         }
         let names = listed(self.scopes.iter().map(|scope| &scope.streams));
         Err(Error::Forbidden(format!(

@@ -28,9 +28,12 @@ pub(crate) struct Request {
 impl Request {
     /// Returns the JSON of a successful answer, or the reason why there is none. Trusts the authorities in a PEM file,
     /// or else those of the system.
-    pub(crate) async fn send(self, authorities: Option<&Path>) -> Result<Value, String> {
+    pub(crate) async fn send(self, authorities: Option<&Path>, proxy: Option<&str>) -> Result<Value, String> {
         let authorities = authorities.map(Path::to_owned);
-        web::block(move || self.exchange(&agent(authorities.as_deref())?)).await.map_err(|error| error.to_string())?
+        let proxy = proxy.map(ureq::Proxy::new).transpose().map_err(|error| error.to_string())?;
+        web::block(move || self.exchange(&agent(authorities.as_deref(), proxy)?))
+            .await
+            .map_err(|error| error.to_string())?
     }
 
     fn exchange(self, agent: &ureq::Agent) -> Result<Value, String> {
@@ -56,7 +59,7 @@ impl Request {
     }
 }
 
-fn agent(authorities: Option<&Path>) -> Result<ureq::Agent, String> {
+fn agent(authorities: Option<&Path>, proxy: Option<ureq::Proxy>) -> Result<ureq::Agent, String> {
     let trusted: Vec<CertificateDer<'_>> = match authorities {
         Some(file) => CertificateDer::pem_file_iter(file)
             .and_then(Iterator::collect)
@@ -72,7 +75,7 @@ fn agent(authorities: Option<&Path>) -> Result<ureq::Agent, String> {
         .tls_config(tls.build())
         .http_status_as_error(false)
         .timeout_global(Some(TIMEOUT))
-        .proxy(None)
+        .proxy(proxy)
         .max_redirects(0)
         .user_agent(concat!("causeway/", env!("CARGO_PKG_VERSION")));
     Ok(config.build().new_agent())

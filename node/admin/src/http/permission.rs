@@ -11,8 +11,9 @@
 //! | show sites | viewer | no |
 //! | create, change, switch and delete sites | operator | no |
 //! | put events | operator | no |
-//! | show buses and their objects | viewer | yes |
-//! | change them; show and replay events | operator | yes |
+//! | show buses and their objects | viewer | or owns buses |
+//! | change and test them; show and replay events; dead letters | operator | or owns buses |
+//! | secrets of the own buses | operator | owns buses |
 //! | instances, networks, nodes, users, backups, secrets, the allow-list | admin | yes |
 
 use actix_web::http::Method;
@@ -26,7 +27,7 @@ use crate::http::identity::Identity;
 /// # Errors
 /// [`Error::Forbidden`] with the missing permission.
 pub fn check(identity: &Identity, method: &Method, path: &str) -> Result<(), Error> {
-    let Needed { role, everything } = needed(method, path);
+    let Needed { role, everything } = needed(method, path, identity.is_team());
     if identity.is_temporary && makes_credentials(method, path) {
         return Err(Error::Forbidden("temporary credentials make no others".to_owned()));
     }
@@ -59,13 +60,19 @@ pub fn expect_whole(identity: &Identity, role: Role) -> Result<(), Error> {
     Err(Error::Forbidden(message))
 }
 
+/// Requires a role, and a user who has all buses or some.
+pub(crate) fn expect_buses(identity: &Identity, role: Role) -> Result<(), Error> {
+    if identity.is_team() { expect_role(identity, role) } else { expect_whole(identity, role) }
+}
+
 struct Needed {
     role: Role,
     everything: bool,
 }
 
 /// Requirements of a request. Anything not listed here requires an administrator.
-fn needed(method: &Method, path: &str) -> Needed {
+fn needed(method: &Method, path: &str, is_team: bool) -> Needed {
+    let of_buses = |role| Needed { role, everything: !is_team };
     let of_streams = |role| Needed { role, everything: false };
     let of_cluster = |role| Needed { role, everything: true };
     let looks = [Method::GET, Method::HEAD].contains(method);
@@ -76,15 +83,16 @@ fn needed(method: &Method, path: &str) -> Needed {
         ("identity", ..) | ("target-types", true, []) => of_streams(Role::Viewer),
         ("rules", false, []) if rest == ":test" => of_streams(Role::Viewer),
         ("buses", false, [_, "events"]) => of_streams(Role::Operator),
-        ("buses", true, [_, "events"]) => of_cluster(Role::Operator),
+        ("secrets", false, _) if is_team => of_buses(Role::Operator),
+        ("buses", true, [_, "events"]) | ("dead-letters", ..) | ("targets", false, _) => of_buses(Role::Operator),
         (
             "buses" | "event-streams" | "sources" | "rules" | "targets" | "connections" | "destinations" | "secrets"
             | "allow-list",
             true,
             _,
-        ) => of_cluster(Role::Viewer),
+        ) => of_buses(Role::Viewer),
         ("buses" | "event-streams" | "sources" | "rules" | "connections" | "destinations", false, _) => {
-            of_cluster(Role::Operator)
+            of_buses(Role::Operator)
         }
         ("streams", true, [_, "failures"]) | ("instances", true, [_, "topics" | "messages" | "message"]) => {
             of_streams(Role::Operator)

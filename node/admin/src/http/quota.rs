@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use causeway_core::bus::{self, Object};
 use causeway_core::command::Command;
 use causeway_core::name::Name;
 use causeway_core::state::State;
@@ -75,6 +76,28 @@ fn check_stream(who: &Identity, view: &State, spec: &StreamSpec) -> Result<(), E
         return Err(Error::Forbidden(message));
     }
     Ok(())
+}
+
+/// Rejects an object with which a team would have more than a quarter of the room for buses.
+pub(crate) fn check_object(who: &Identity, view: &State, object: &Object) -> Result<(), Error> {
+    const MAXIMUM: (usize, usize) = (bus::MAXIMUM_OBJECTS / 4, bus::MAXIMUM_BYTES / 4);
+    if who.sees_everything() {
+        return Ok(());
+    }
+    let count = |object: &Object| if let Object::Rule(rule) = object { rule.targets.len().max(1) } else { 1 };
+    let others = view.catalog.sized().filter(|(other, _)| other.id() != object.id() && who.owns(view, &other.id()));
+    let own = (count(object), object.size());
+    let used =
+        others.fold(own, |(objects, bytes), (other, size)| (objects + count(&other), bytes.saturating_add(size)));
+    // An administrator may have put the team over its limit.
+    let does_not_grow = |(before, _): (Object, u64)| own.0 <= count(&before) && own.1 <= before.size();
+    if (used.0 <= MAXIMUM.0 && used.1 <= MAXIMUM.1) || view.catalog.get(&object.id()).is_some_and(does_not_grow) {
+        return Ok(());
+    }
+    Err(Error::Forbidden(format!(
+        "user {} may have {} objects and targets with {} bytes of settings: delete some, or ask an administrator",
+        who.user, MAXIMUM.0, MAXIMUM.1
+    )))
 }
 
 #[cfg(test)]

@@ -20,34 +20,36 @@ const EVERY_TOPIC: &str = "*";
 pub struct Scope {
     pub streams: Vec<NamePattern>,
     pub topics: Vec<TopicPattern>,
+    /// True for a user who has only buses.
+    pub has_no_streams: bool,
 }
 
 impl Scope {
     /// Limits streams, and no topics.
     #[must_use]
     pub fn of_streams(streams: Vec<NamePattern>) -> Self {
-        Self { streams, topics: Vec::new() }
+        Self { streams, ..Self::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.streams.is_empty() && self.topics.is_empty()
+        *self == Self::default()
     }
 
     /// True if the name of a stream or link is in scope.
     pub(super) fn includes(&self, name: &Name) -> bool {
-        self.streams.is_empty() || self.streams.iter().any(|pattern| pattern.matches(name))
+        (self.streams.is_empty() && !self.has_no_streams) || self.streams.iter().any(|pattern| pattern.matches(name))
     }
 
     /// True if a topic, or everything that a pattern for topics matches, is in scope.
     pub(super) fn includes_topic(&self, topic: &Endpoint) -> bool {
-        self.topics.is_empty() || self.topics.iter().any(|pattern| pattern.matches(topic))
+        (self.topics.is_empty() && !self.has_no_streams) || self.topics.iter().any(|pattern| pattern.matches(topic))
     }
 
     /// True if a stream in scope could have the name of this topic.
     pub(super) fn includes_namesake(&self, topic: &Endpoint) -> bool {
         // Names of streams may contain characters that no topic has.
         let mut patterns = self.streams.iter().filter_map(|pattern| TopicPattern::new(pattern.to_string()).ok());
-        self.streams.is_empty() || patterns.any(|pattern| pattern.matches(topic))
+        (self.streams.is_empty() && !self.has_no_streams) || patterns.any(|pattern| pattern.matches(topic))
     }
 }
 

@@ -66,7 +66,7 @@ impl Session {
     /// Identity that the credentials grant. None if the token that they were made with is no longer valid.
     #[must_use]
     pub fn identity(&self, state: &State) -> Option<Identity> {
-        let scope = Scope { streams: self.streams.clone(), topics: self.topics.clone() };
+        let scope = Scope { streams: self.streams.clone(), topics: self.topics.clone(), ..Scope::default() };
         let mut identity = owner_of(state, &self.made_with)?.narrowed(self.role, scope);
         identity.is_temporary = true;
         Some(identity)

@@ -12,14 +12,13 @@ use actix_web::http::header::AUTHORIZATION;
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, ResponseError, web};
 use causeway_api::error_pages;
-
 use causeway_bus::source::webhook;
 
 use crate::eventbridge::older_sdk;
 use crate::http::answer::Error;
 use crate::http::auth::{Credentials, address_of, owner, token_of};
 use crate::http::identity::Identity;
-use crate::http::{permission, reasons};
+use crate::http::{permission, reasons, reverse_proxy};
 use crate::server::page;
 use crate::state::{AdminContext, AppState};
 use crate::users::{session, sign_on};
@@ -65,8 +64,8 @@ fn decide(request: &ServiceRequest) -> Result<(), Error> {
     };
     // The broker limits the rate of events.
     let puts_events = permission::puts_events(request.method(), request.match_info().as_str());
-    let identity =
-        if puts_events { identity } else { site.gate.admit(identity, now)? }.asking_from(request.peer_addr());
+    let identity = if puts_events { identity } else { site.gate.admit(identity, now)? }
+        .asking_from(reverse_proxy::client(request.request()));
     // Uses the text that routes are matched with. The raw path may contain percent-encoded letters.
     permission::check(&identity, request.method(), request.match_info().as_str())?;
     request.extensions_mut().insert(identity);

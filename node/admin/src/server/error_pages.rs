@@ -19,7 +19,7 @@ pub(super) fn routes(config: &mut web::ServiceConfig) {
 /// A browser gets the console, which asks for the Markdown and shows it as a page.
 fn answer(request: &HttpRequest, code: ErrorCode) -> HttpResponse {
     if request.headers().get(ACCEPT).is_some_and(|types| types.as_bytes().starts_with(b"text/html")) {
-        return page::console(request);
+        return page::console_below();
     }
     HttpResponse::Ok().content_type("text/plain; charset=utf-8").body(error_pages::page(code, language::of(request)))
 }

@@ -22,7 +22,7 @@ macro_rules! assets {
 
 const ASSETS: &[(&str, &str)] = assets!(
     "api.js" "audit.js" "bus-events.js" "bus-forms.js" "bus.js" "buses.js" "change.js" "chart.js" "charts.css"
-    "event-streams.js"
+    "bus-charts.js" "dead-letters.js" "event-streams.js" "parameters.js"
     "console.css" "console.js" "elements.js" "error-page.js" "faults.js" "form.js" "format.js" "forms.css"
     "headline.js" "instances.js" "link-changes.js" "link-tabs.js" "link.js" "links.js" "lists.js" "live.js"
     "message.js" "messages.js" "networks.js" "nodes.js" "overview.js" "parts.js" "sign-in.js" "site.js"
@@ -64,7 +64,7 @@ pub(super) fn routes(config: &mut web::ServiceConfig) {
         if eventbridge::is_asked(&request) {
             eventbridge::handle(site, request, payload).await
         } else {
-            console(&request)
+            answer(&request, "/")
         }
     };
     // EventBridge's SDKs only use this path.
@@ -73,9 +73,10 @@ pub(super) fn routes(config: &mut web::ServiceConfig) {
     config.service(routing::resource("/{file:assets/.+|favicon.svg|openapi.json}").route(web::get().to(serve)));
 }
 
-/// The console's only document.
-pub(super) fn console(request: &HttpRequest) -> HttpResponse {
-    answer(request, "/")
+/// The console's only document, for an address one folder down. Its paths are relative because of reverse proxies.
+pub(super) fn console_below() -> HttpResponse {
+    let [(_, document), ..] = OTHERS;
+    HttpResponse::Ok().content_type("text/html; charset=utf-8").body(document.replace("=\"./", "=\"../"))
 }
 
 /// Browsers cache the files but revalidate them on each request, so that a new release is effective immediately.
@@ -126,8 +127,8 @@ mod tests {
         for File { path, content, .. } in FILES.iter() {
             for part in content.split(['"', '\'']).filter(|part| part.starts_with("/assets/") || part.starts_with("./"))
             {
-                let wanted = part.replace("./", "/assets/");
-                assert!(is_page(&wanted), "{path} loads {part}");
+                let wanted = part.replace("./", if *path == "/" { "/" } else { "/assets/" });
+                assert!(is_page(wanted.split('#').next().unwrap()), "{path} loads {part}");
             }
         }
         assert!(is_page("/") && !is_page("/v1/status") && !is_page("/assets/") && !is_page("//"));

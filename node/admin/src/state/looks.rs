@@ -9,6 +9,7 @@ use causeway_api::NodeView;
 use causeway_api::link::LinkView;
 use causeway_api::overview::{Flow, Totals};
 use causeway_api::status::{ConditionView, EventView, StreamStatus};
+use causeway_core::bus::ReaderId;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
 use causeway_core::run_state::RunState;
@@ -76,7 +77,7 @@ pub(crate) struct Survey {
     pub(crate) sums: (Totals, Vec<Flow>),
     pub(crate) links: Vec<LinkView>,
     pub(crate) nodes: Vec<NodeView>,
-    pub(crate) readers: BTreeMap<RunState, usize>,
+    pub(crate) readers: Vec<(ReaderId, RunState)>,
     pub(crate) events: Vec<EventView>,
 }
 

@@ -24,6 +24,11 @@ pub(crate) struct Filters {
 impl Filters {
     /// Compiles the filters, and adds their errors to the faults of a request.
     pub(crate) fn compile(filter: &RuleFilter, faults: &mut Vec<RequestFault>) -> Self {
+        Self::compile_for(filter, false, faults)
+    }
+
+    /// Like [`Self::compile`]. The pattern for an event of a bus may name any attribute.
+    pub(crate) fn compile_for(filter: &RuleFilter, is_event: bool, faults: &mut Vec<RequestFault>) -> Self {
         let RuleFilter { tag, sql, pattern } = filter;
         let mut add = |field: &str, why: String| faults.push(RequestFault::of(ErrorCode::InvalidFilter, field, why));
         let mut filters = Self::default();
@@ -35,7 +40,7 @@ impl Filters {
             Ok(sql) => filters.sql = sql,
             Err(error) => add("filter.sql", error.to_string()),
         }
-        match pattern.as_deref().map(Pattern::compile).transpose() {
+        match pattern.as_deref().map(if is_event { Pattern::compile_for_bus } else { Pattern::compile }).transpose() {
             Ok(pattern) => filters.pattern = pattern,
             Err(all) => all.iter().for_each(|fault| add("filter.pattern", fault.to_string())),
         }

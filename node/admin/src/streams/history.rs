@@ -81,7 +81,7 @@ async fn range(
         authorization: prometheus.credential.as_ref().map(|secret| site.context.secrets.reveal(secret)).transpose()?,
         form: Some([("query", query)].into_iter().chain(times).collect()),
     };
-    let answer = request.send(site.context.console.authority_file.as_deref()).await;
+    let answer = request.send(site.context.console.authority_file.as_deref(), None).await;
     let answer = answer.map_err(|why| Error::Unavailable { why, leader: None, nothing_done: true })?;
     let values = answer.pointer("/data/result/0/values").and_then(Value::as_array).into_iter().flatten();
     Ok(values.filter_map(|pair| Some((pair.get(0)?.as_i64()?, pair.get(1)?.as_str()?.to_owned()))).collect())

@@ -161,7 +161,7 @@ fn properties(message: &RuleMessage, faults: &mut Vec<RequestFault>) -> BTreeMap
 
 /// Tries rules on an event. Events can come from any source, so no property name is rejected.
 fn on_event(asked: &RuleTest, event: &str, faults: &mut Vec<RequestFault>) -> Option<RuleTestAnswer> {
-    let filters = Filters::compile(&asked.filter, faults);
+    let filters = Filters::compile_for(&asked.filter, true, faults);
     if asked.transform != TransformRules::default() {
         add(faults, "transform", "a transform is tried on a message, not on an event".to_owned());
     }

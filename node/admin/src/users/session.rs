@@ -6,7 +6,6 @@ use actix_web::http::header::HeaderName;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, web};
 use causeway_api::session::{SessionView, SignIn};
-use causeway_api::user::IdentityView;
 use causeway_replication::clock;
 
 use crate::http::answer::{Answer, Error, json};
@@ -77,11 +76,7 @@ async fn sign_out(site: Data<AppState>, request: HttpRequest) -> Answer {
 fn shown(site: &AppState, who: Option<Identity>) -> SessionView {
     let console = &site.context.console;
     SessionView {
-        identity: who.map(|who| IdentityView {
-            sees_everything: who.sees_everything(),
-            role: who.role,
-            user: who.user,
-        }),
+        identity: who.map(|who| who.shown()),
         key: None,
         single_sign_on: console.oidc.is_some(),
         long_history: console.prometheus.is_some(),

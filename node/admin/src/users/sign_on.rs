@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actix_web::http::header::{HOST, LOCATION};
+use actix_web::http::header::LOCATION;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use base64::Engine as _;
@@ -24,7 +24,7 @@ use crate::http::answer::{Answer, Error};
 use crate::http::cookies::{Cookie, Proof, later, random_text};
 use crate::http::identity::Identity;
 use crate::http::outbound::Request;
-use crate::http::{language, routing};
+use crate::http::{language, reverse_proxy, routing};
 use crate::settings::{OidcSettings, is_private_url};
 use crate::state::AppState;
 use crate::users::session;
@@ -112,7 +112,10 @@ async fn callback(site: Data<AppState>, request: HttpRequest) -> Answer {
     let Some(attempt) = attempt else { return Ok(lead(&mut answer, "refused", "")) };
     answer.append_header(Cookie::SIGN_ON.delete(&request, &view));
     let user = sign_on.user(&attempt, &query).await.and_then(|name| {
-        let user = Name::new(name.as_str()).ok().and_then(|name| view.users.get(&name));
+        let named = |name: &str| view.users.get(&Name::new(name).ok()?);
+        // Directories keep the capitals with which an address was typed.
+        let user = named(&name)
+            .or_else(|| named(&name.to_ascii_lowercase()).filter(|_| sign_on.settings.user_claim == "email"));
         user.ok_or_else(|| format!("there is no user {name:?}; an administrator adds one with: causeway user create"))
     });
     match user {
@@ -131,7 +134,7 @@ async fn callback(site: Data<AppState>, request: HttpRequest) -> Answer {
 
 /// Browsers send the fragment of an address to no server.
 fn lead(answer: &mut HttpResponseBuilder, name: &str, value: &str) -> HttpResponse {
-    answer.insert_header((LOCATION, format!("/#{}", encoded(&[(name, value)])))).finish()
+    answer.insert_header((LOCATION, format!("../#{}", encoded(&[(name, value)])))).finish()
 }
 
 fn encoded(pairs: &[(&str, &str)]) -> String {
@@ -142,16 +145,14 @@ impl<'a> SignOn<'a> {
     fn new(site: &'a AppState, request: &HttpRequest) -> Result<Self, Error> {
         let settings =
             site.context.console.oidc.as_ref().ok_or_else(|| Error::NoSuchPath(request.path().to_owned()))?;
-        let scheme = if request.app_config().secure() { "https" } else { "http" };
-        let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-        let host = named.or(request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default();
-        Ok(Self { site, settings, callback: format!("{scheme}://{host}{CALLBACK}") })
+        Ok(Self { site, settings, callback: reverse_proxy::base_url(request) + CALLBACK })
     }
 
     async fn send(&self, request: Request) -> Result<Value, String> {
         let busy = |_| "too many sign-ons are under way; try again in a moment".to_owned();
         let _permit = self.site.sign_ons.try_acquire().map_err(busy)?;
-        request.send(self.site.context.console.authority_file.as_deref()).await
+        let console = &self.site.context.console;
+        request.send(console.authority_file.as_deref(), console.oidc_proxy.as_deref()).await
     }
 
     async fn provider(&self) -> Result<Provider, String> {
@@ -182,7 +183,9 @@ impl<'a> SignOn<'a> {
         let expected = Expected { issuer: &provider.issuer, client: &self.settings.client_id, nonce: &attempt.nonce };
         let mut claims = expected.claims(text("id_token"), clock::now())?;
         // In this flow, a provider may keep everything but the subject out of the ID token.
-        if let Some(url) = provider.userinfo_endpoint.filter(|_| claims.get(&self.settings.user_claim).is_none()) {
+        let claim = &self.settings.user_claim;
+        let lacks_claim = claims.get(claim).is_none() || (claim == "email" && is_verified(&claims).is_none());
+        if let Some(url) = provider.userinfo_endpoint.filter(|_| lacks_claim) {
             let authorization = Some(Zeroizing::new(format!("Bearer {}", text("access_token"))));
             let more = self.send(Request { url, authorization, form: None }).await?;
             if more.get("sub") == claims.get("sub") {
@@ -252,13 +255,21 @@ impl Expected<'_> {
     }
 }
 
+/// Entra ID says it in `xms_edov`. Some providers write the truth value as a text.
+fn is_verified(claims: &Value) -> Option<bool> {
+    claims.get("email_verified").or(claims.get("xms_edov")).map(|said| said == true || said == "true" || said == "1")
+}
+
 fn name_in(claims: &Value, OidcSettings { user_claim, user_suffix, .. }: &OidcSettings) -> Result<String, String> {
     let value = claims.get(user_claim).and_then(Value::as_str);
     let value = value.ok_or_else(|| format!("the provider sends no claim {user_claim}: see oidc.scopes"))?;
-    if user_claim == "email" && claims.get("email_verified") != Some(&Value::Bool(true)) {
+    if user_claim == "email" && is_verified(claims) != Some(true) {
         return Err(format!("the provider has not verified the address {value:?}"));
     }
-    let name = value.strip_suffix(user_suffix.as_str()).map(str::to_owned);
+    let name = value
+        .split_at_checked(value.len().saturating_sub(user_suffix.len()))
+        .filter(|(_, end)| end == user_suffix || (end.starts_with('@') && end.eq_ignore_ascii_case(user_suffix)))
+        .map(|(name, _)| name.to_owned());
     name.ok_or_else(|| format!("the account {value:?} does not end with {user_suffix}"))
 }
 
@@ -309,6 +320,8 @@ mod tests {
             |email: &str, verified: Value| name_in(&json!({ "email": email, "email_verified": verified }), &settings);
         assert_eq!(name("ann@example.com", json!(true)).as_deref(), Ok("ann"));
         assert!(name("ann@example.com", json!(false)).is_err() && name("ann@example.com", Value::Null).is_err());
+        assert_eq!(name_in(&json!({ "email": "ann@Example.com", "xms_edov": true }), &settings).as_deref(), Ok("ann"));
+        assert!(name_in(&json!({ "email": "ann@example.com", "xms_edov": false }), &settings).is_err());
         assert!(name("ann@example.org", json!(true)).is_err());
     }
 }

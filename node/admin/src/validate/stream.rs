@@ -97,6 +97,9 @@ fn specification(
     }
     let source_settings = &request.source;
     let rules = rules(faults, &source_settings.filter, source_settings.body_format, &request.transform);
+    if let Some(error) = crate::state::expect_version(view, 7).err().filter(|_| has_inline_paths(&rules)) {
+        faults.add(error.code(), "transform", error);
+    }
     let target = endpoint(faults, view, "target", &request.target.instance, &request.target.topic);
     if let (Some(source), Some(target)) = (&source, &target)
         && is_same_topic(view, source, target)
@@ -385,4 +388,15 @@ pub fn check_start(start: StartPosition, now: Timestamp) -> Result<(), String> {
         }
         StartPosition::Timestamp(_) => Ok(()),
     }
+}
+
+/// True if a template has a placeholder such as `${$.data.id}` without a variable of that name.
+fn has_inline_paths(rules: &Rules) -> bool {
+    let fields = serde_json::json!(rules.transform);
+    fields.as_object().into_iter().flatten().any(|(_, field)| {
+        let text = |name| field.get(name).and_then(serde_json::Value::as_str).unwrap_or_default();
+        let variables: serde_json::Map<_, _> = serde_json::from_str(text("value")).unwrap_or_default();
+        let mut placeholders = text("template").split("${").skip(1).filter_map(|rest| rest.split(['}', ':']).next());
+        placeholders.any(|name| name.contains('$')) && !variables.keys().any(|name| name.contains('$'))
+    })
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use causeway_api::bus_event::DeliveryState;
-use causeway_core::bus::DeadLetters;
+use causeway_core::bus::{DeadLetters, Skip};
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -12,23 +12,18 @@ use causeway_core::provenance::REASON_PROPERTY;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::properties;
-use causeway_targets::{Event, Outcome};
-use tokio::time::{Instant, timeout};
+use causeway_runtime::readers::cause::cause;
+use causeway_runtime::readers::run::{Ended, waits};
+use causeway_targets::{Blame, Event, Outcome};
+use tokio::time::Instant;
 
-use super::pacing::retry_wait;
 use super::{Delivery, Lane, Pending, Unfinished};
 use crate::cloud_event::{NewEvent, index_key};
-use crate::open::hide_secrets;
+use crate::dead_letters;
+use crate::pacing::retry_wait;
 use crate::rocketmq_target::{HOPS_PROPERTY, QUEUES};
 use crate::topics::{Message, NotWritten, Written, hash};
 use crate::trace::Record;
-use causeway_runtime::readers::cause::cause;
-use causeway_runtime::readers::run::{Ended, waits};
-
-/// Timeout for one attempt, with connecting.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Property of a dead letter that names its target.
-const TARGET_PROPERTY: &str = "CAUSEWAY_TARGET";
 
 /// Outcomes of the first events of a batch.
 struct Attempt {
@@ -44,9 +39,11 @@ struct Shown<'d, 'r> {
 }
 
 impl Shown<'_, '_> {
-    fn show(&mut self, lane: &Lane, offset: i64, code: ErrorCode, why: &str) {
+    fn show(&mut self, lane: &Lane, event: &Pending, code: ErrorCode, why: &str) {
+        let (run, offset) = (self.delivery.run, event.offset);
         let key = self.key.get_or_insert_with(|| format!("{}@{offset}", lane.name));
-        self.delivery.run.set_problem(key, code, why);
+        run.set_problem(key, code, why);
+        run.set_retried(key, Skip { queue: lane.name.clone(), offsets: offset..offset + 1 }, event.id());
     }
 }
 
@@ -64,8 +61,8 @@ impl Delivery<'_> {
             let Attempt { at, took, outcomes } = self.attempt(&pending).await.map_err(|Ended| ended(first))?;
             let record = |event: &Pending, state, answer: &str| {
                 if let (Some(recorder), Ok(delivered)) = (&self.recorder, &event.event) {
-                    let (queue, offset) = event.original.clone().unwrap_or_else(|| (lane.queue.clone(), event.offset));
-                    let (id, answer) = (delivered.id().to_owned(), self.hide_secrets(answer));
+                    let (queue, offset) = event.place(lane);
+                    let (id, answer) = (delivered.id().to_owned(), self.sender.hide_secrets(answer));
                     let (replay, milliseconds) = (lane.replay.is_some(), took.as_millis());
                     recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
                 }
@@ -80,22 +77,30 @@ impl Delivery<'_> {
                         delivered += 1;
                         continue;
                     }
-                    Some(Outcome::Never(why)) if result.is_ok() => self.hide_secrets(&why),
-                    Some(Outcome::Again { why, after }) if result.is_ok() => {
-                        let why = self.hide_secrets(&why);
-                        after.into_iter().for_each(|pause| self.pacer.pause(pause));
-                        if let Some(next) = retry_wait(self.spec.retry, event.retries + 1, random) {
-                            (event.retries, wait) = (event.retries + 1, wait.max(next));
+                    Some(Outcome::Never(why)) if result.is_ok() => self.sender.hide_secrets(&why),
+                    // Trouble of the system counts once for a batch.
+                    Some(Outcome::Again { why, after, blame })
+                        if result.is_ok() && (blame != Blame::System || wait.is_zero()) =>
+                    {
+                        let why = self.sender.hide_secrets(&why);
+                        after.into_iter().for_each(|pause| self.sender.pacer.pause(pause));
+                        let by_policy =
+                            retry_wait(self.spec.retry, event.retries + 1, random).filter(|_| blame != Blame::System);
+                        event.retries += u32::from(by_policy.is_some());
+                        if let Some(next) = by_policy.or_else(|| self.never_gives_up(blame).then(|| blocked.failed())) {
+                            if wait.is_zero() {
+                                shown.show(lane, &event, ErrorCode::DeliveryFailed, &why);
+                            }
+                            wait = wait.max(next);
                             self.run.count(|counts| counts.retries += 1);
                             record(&event, DeliveryState::Retrying, &why);
-                            shown.show(lane, first, ErrorCode::DeliveryFailed, &why);
                             left.push(event);
                             continue;
                         }
                         format!("{why}, after {} retries", event.retries)
                     }
                     Some(Outcome::Blocked { code, why }) if wait.is_zero() => {
-                        shown.show(lane, first, code, &self.hide_secrets(&why));
+                        shown.show(lane, &event, code, &self.sender.hide_secrets(&why));
                         wait = blocked.failed();
                         left.push(event);
                         continue;
@@ -110,7 +115,7 @@ impl Delivery<'_> {
                     // The target stops at its first open event only, so that everything before it is done.
                     Ok(None) if left.is_empty() => {
                         record(&event, DeliveryState::Stopped, &why);
-                        let id = event.event.as_ref().ok().map(|event| event.id().to_owned());
+                        let id = event.id();
                         result = Err(Unfinished { offset: event.offset, stop: Some((event.offset + 1, id, why)) });
                     }
                     Ok(None) => left.push(event),
@@ -120,6 +125,9 @@ impl Delivery<'_> {
             self.run.count(|counts| counts.delivered += delivered);
             result?;
             pending = left;
+            if delivered > 0 && wait.is_zero() {
+                (shown, blocked) = (Shown { delivery: self, key: None }, waits());
+            }
             if let Some(first) = pending.first().filter(|_| !wait.is_zero()) {
                 self.run.sleep(wait).await.map_err(|Ended| ended(first.offset))?;
             }
@@ -127,35 +135,32 @@ impl Delivery<'_> {
         Ok(())
     }
 
+    /// Only an event that is known to be at fault is ever dropped.
+    fn never_gives_up(&self, blame: Blame) -> bool {
+        let would_drop = self.spec.errors_tolerance == ErrorsTolerance::All && self.spec.dead_letters.is_none();
+        blame == Blame::System || (blame == Blame::Unknown && would_drop)
+    }
+
     /// Sends the first events, up to one that cannot be read.
     async fn attempt(&self, pending: &[Pending]) -> Result<Attempt, Ended> {
-        let events: Vec<Event> = pending
-            .iter()
-            .map_while(|pending| pending.event.clone().ok().filter(|_| pending.refused.is_none()))
-            .collect();
         if let Some(Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. }) = pending.first() {
             self.run.may_send()?;
             return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::Never(why.clone())] });
         }
         let _request = self.run.unless_ended(self.requests.acquire()).await?;
-        let turn = self.pacer.reserve(events.len());
+        let events: Vec<Event> = pending
+            .iter()
+            .take(self.sender.batch_size())
+            .map_while(|pending| pending.event.clone().ok().filter(|_| pending.refused.is_none()))
+            .collect();
+        let turn = self.sender.pacer.reserve(events.len());
         if !turn.is_zero() {
             self.run.sleep(turn).await?;
         }
         self.run.may_send()?;
         let (at, began) = (clock::now(), Instant::now());
-        let outcomes = match timeout(ATTEMPT_TIMEOUT, self.target.deliver(&events)).await {
-            Ok(outcomes) if !outcomes.is_empty() => outcomes,
-            Ok(_) => vec![Outcome::Blocked { code: ErrorCode::Internal, why: "the target gave no outcome".to_owned() }],
-            Err(_) => {
-                Outcome::again(format_args!("no answer within {} s", ATTEMPT_TIMEOUT.as_secs())).for_all(events.len())
-            }
-        };
+        let outcomes = self.sender.send(&events).await;
         Ok(Attempt { at, took: began.elapsed(), outcomes })
-    }
-
-    fn hide_secrets(&self, text: &str) -> String {
-        hide_secrets(&self.secrets, text)
     }
 
     /// Makes an event a dead letter, or drops it. None if the target has to stop at it.
@@ -190,7 +195,7 @@ impl Delivery<'_> {
                     return Ok(None);
                 }
                 Err(NotWritten::Failed(error)) => {
-                    shown.show(lane, event.offset, error.code, &format!("a dead letter is not stored: {error}"));
+                    shown.show(lane, event, error.code, &format!("a dead letter is not stored: {error}"));
                     self.run.sleep(waits.failed()).await?;
                 }
             }
@@ -199,6 +204,7 @@ impl Delivery<'_> {
 
     async fn write_dead_letter(&self, place: &DeadLetters, lane: &Lane, event: &Pending, why: &str) -> Written {
         let buses = &self.writer.buses;
+        let about = dead_letters::properties(&self.run.id, why, event.place(lane), event.refused.is_some());
         let written = match (place, &event.event) {
             (DeadLetters::Bus(_), Err((_, why))) => return Err(NotWritten::Refused(why.clone())),
             (DeadLetters::Bus(name), Ok(event)) => {
@@ -208,7 +214,9 @@ impl Delivery<'_> {
                 };
                 let bus = bus.ok_or_else(missing)?;
                 let letter = NewEvent::forward(event, &buses.stamp(&bus, None)).map_err(NotWritten::Refused)?;
-                self.writer.put(&bus, &[letter]).await
+                let mut letter = letter.message();
+                letter.properties = [letter.properties, about.freeze()].concat().into();
+                self.writer.write_now(&bus.topic, bus.queues, &[letter], bus.extensions.durability).await
             }
             (DeadLetters::Topic(topic), event) => {
                 let (body, id, hops) = match event {
@@ -219,11 +227,8 @@ impl Delivery<'_> {
                 if hops > crate::cloud_event::MAXIMUM_HOPS {
                     return Err(NotWritten::Refused("it runs in a loop".to_owned()));
                 }
-                let (key, target, hops) = (index_key(id), self.run.id.to_string(), (hops + 1).to_string());
-                let mut own = BytesMut::new();
-                for (name, value) in
-                    [("KEYS", &*key), (REASON_PROPERTY, why), (TARGET_PROPERTY, &target), (HOPS_PROPERTY, &hops)]
-                {
+                let (key, hops, mut own) = (index_key(id), (hops + 1).to_string(), about);
+                for (name, value) in [("KEYS", &*key), (REASON_PROPERTY, why), (HOPS_PROPERTY, &hops)] {
                     // Fails only for an empty value, which is left out.
                     let _ = properties::append(name, value.as_bytes(), &mut own);
                 }

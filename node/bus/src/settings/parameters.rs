@@ -84,6 +84,10 @@ impl Checker<'_> {
                 continue;
             };
             let field = format!("{field}.{}", known.name);
+            self.expect_since(
+                &field,
+                kind.keys().find(|(key, _)| key.name == known.name).map_or(0, |(key, _)| key.since),
+            );
             if names.contains(&known.name) {
                 self.refuse(&field, "it is given twice");
             }

@@ -2,7 +2,7 @@
 
 use causeway_api::bus_rule::{DeadLetterSettings, PutRule, TargetSettings};
 use causeway_api::stream::PlaceSettings;
-use causeway_core::bus::{DeadLetters, ObjectId, Parameter, RuleId, RuleSpec, TargetSpec};
+use causeway_core::bus::{DeadLetters, ObjectId, Parameter, RuleId, RuleSpec, TargetSpec, TargetSpecExtensions};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::{MAXIMUM_LONG_NAME_BYTES, Name};
 use causeway_core::state::State;
@@ -86,6 +86,8 @@ impl Checker<'_> {
         let before = before.filter(|before| Kind::named(&before.kind).is_some_and(|old| old.name == kind.name));
         let kept = before.map(|before| before.parameters.as_slice()).unwrap_or_default();
         let parameters = self.parameters(&at("parameters"), kind, &request.parameters, kept);
+        // Other keys would store an event twice that is delivered again.
+        let keyed_by_source = before.map_or(self.view.buses_follow_links(), |before| before.extensions.keyed_by_source);
         let mut spec = TargetSpec {
             id: request.id.clone(),
             kind: request.kind.clone(),
@@ -100,7 +102,7 @@ impl Checker<'_> {
             dead_letters,
             concurrency: request.concurrency,
             events_per_second: request.events_per_second,
-            extensions: Default::default(),
+            extensions: TargetSpecExtensions { keyed_by_source },
         };
         self.find_references(&at("parameters"), kind, bus, &mut spec)?;
         let opened = open::target(&Writer::new(self.buses, None, Default::default()), &self.view.catalog, &spec);

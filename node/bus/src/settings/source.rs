@@ -140,8 +140,11 @@ impl Checker<'_> {
         } else if schedule::Schedule::new(&origin).is_some_and(|schedule| schedule.next(clock::now().0).is_none()) {
             self.refuse("schedule.cron", "no such time ever comes");
         }
-        if schedule::zone(&origin.time_zone).is_none() {
-            self.refuse("schedule.time_zone", "write an offset from UTC, such as GMT+8:00");
+        match schedule::Zone::parse(&origin.time_zone) {
+            None => self
+                .refuse("schedule.time_zone", "write a zone or an offset from UTC, such as Asia/Shanghai or GMT+8:00"),
+            Some(schedule::Zone::Named(_)) => self.expect_since("schedule.time_zone", 7),
+            Some(schedule::Zone::Offset(_)) => {}
         }
         if origin
             .data

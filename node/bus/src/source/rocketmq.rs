@@ -16,15 +16,13 @@ use causeway_rules::tag::TagExpression;
 use causeway_runtime::readers::queue::{QueueReader, copy_of};
 use causeway_runtime::readers::run::{Ended, Run, WHOLE};
 use causeway_runtime::readers::topic::follow;
-use causeway_targets::event::{HOPS, PARTITION_KEY};
+use causeway_targets::event::{HOPS, PARTITION_KEY, ROCKETMQ_TYPE};
 use sha2::{Digest as _, Sha256};
 
 use super::{Attributes, Outlet, stop_at, write_bytes};
 use crate::Account;
 use crate::cloud_event::{MAXIMUM_ID_BYTES, NewEvent, Stamp, quoted};
 use crate::rocketmq_target::HOPS_PROPERTY;
-
-const TYPE: &str = "mq:Topic:SendMessage";
 
 struct Source<'r> {
     run: &'r Run,
@@ -138,7 +136,7 @@ impl Source<'_> {
         let attributes = Attributes {
             id: &id,
             source: self.outlet.source(self.name, "acs:mq"),
-            kind: TYPE,
+            kind: ROCKETMQ_TYPE,
             subject: &self.subject,
             time: copy_of(record).map_or(record.born_timestamp, |copy| copy.born_timestamp),
         };

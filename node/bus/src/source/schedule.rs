@@ -7,14 +7,15 @@ use causeway_core::bus::{Position, ScheduleSource};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_replication::clock;
-use chrono::{DateTime, FixedOffset};
+use causeway_runtime::readers::run::{Ended, Run, WHOLE};
+use chrono::{DateTime, FixedOffset, TimeZone};
+use chrono_tz::{TZ_VARIANTS, Tz};
 use croner::Cron;
 use croner::parser::{CronParser, Seconds, Year};
 
 use super::{Attributes, Outlet};
 use crate::Account;
 use crate::cloud_event::{NewEvent, quoted};
-use causeway_runtime::readers::run::{Ended, Run, WHOLE};
 
 const TYPE: &str = "eventbridge:Events:ScheduledEvent";
 const LANE: &str = "schedule";
@@ -27,7 +28,19 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(10);
 
 pub(crate) struct Schedule {
     cron: Cron,
-    zone: FixedOffset,
+    zone: Zone,
+}
+
+pub(crate) enum Zone {
+    Offset(FixedOffset),
+    Named(Tz),
+}
+
+impl Zone {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let named = || TZ_VARIANTS.iter().find(|zone| zone.name().eq_ignore_ascii_case(text.trim())).copied();
+        zone(text).map(Self::Offset).or_else(|| named().map(Self::Named))
+    }
 }
 
 pub(crate) fn cron(text: &str) -> Result<Cron, String> {
@@ -38,7 +51,7 @@ pub(crate) fn cron(text: &str) -> Result<Cron, String> {
 }
 
 /// Reads `GMT+8:00`, `UTC+08`, `+05:30` and `UTC`.
-pub(crate) fn zone(text: &str) -> Option<FixedOffset> {
+fn zone(text: &str) -> Option<FixedOffset> {
     let text = text.trim().to_ascii_uppercase();
     let offset = text.strip_prefix("GMT").or_else(|| text.strip_prefix("UTC")).unwrap_or(&text);
     let (sign, amount) = match offset.split_at_checked(1) {
@@ -55,13 +68,28 @@ pub(crate) fn zone(text: &str) -> Option<FixedOffset> {
 
 impl Schedule {
     pub(crate) fn new(origin: &ScheduleSource) -> Option<Self> {
-        Some(Self { cron: cron(&origin.cron).ok()?, zone: zone(&origin.time_zone)? })
+        Some(Self { cron: cron(&origin.cron).ok()?, zone: Zone::parse(&origin.time_zone)? })
     }
 
     /// The first time of the schedule at or after another one, in milliseconds.
     pub(crate) fn next(&self, from: i64) -> Option<i64> {
-        let from = DateTime::from_timestamp(from.saturating_add(999).div_euclid(1_000), 0)?.with_timezone(&self.zone);
-        self.cron.find_next_occurrence(&from, true).ok().map(|time| time.timestamp_millis())
+        match &self.zone {
+            Zone::Offset(offset) => self.next_in(offset, from),
+            Zone::Named(zone) => self.next_in(zone, from),
+        }
+    }
+
+    /// In the hour that a clock repeats, the library also returns times of the first pass.
+    fn next_in(&self, zone: &impl TimeZone, from: i64) -> Option<i64> {
+        let first = from.saturating_add(999).div_euclid(1_000);
+        for second in first..first + 2 * 3_600 {
+            let found =
+                self.cron.find_next_occurrence(&DateTime::from_timestamp(second, 0)?.with_timezone(zone), true).ok()?;
+            if found.timestamp() >= first {
+                return Some(found.timestamp_millis());
+            }
+        }
+        None
     }
 }
 
@@ -135,9 +163,23 @@ mod tests {
             assert_eq!(next(cron, zone, from).as_deref(), Some(expected), "{cron} {zone}");
         }
         for (cron, zone) in
-            [("0 0 0 30 2 *", "GMT"), ("every day", "GMT"), ("* * * * * *", "Asia/Shanghai"), ("* * * * * *", "GMT+15")]
+            [("0 0 0 30 2 *", "GMT"), ("every day", "GMT"), ("* * * * * *", "Asia/Atlantis"), ("* * * * * *", "GMT+15")]
         {
             assert_eq!(next(cron, zone, "2026-11-20T00:00:00Z"), None, "{cron} {zone}");
         }
+    }
+
+    #[test]
+    fn a_named_zone_follows_its_summer_time_and_a_daily_time_comes_once() {
+        let times = |zone: &str, from: &str| {
+            let schedule = Schedule { cron: cron("0 30 2 * * *").unwrap(), zone: Zone::parse(zone).unwrap() };
+            let first = schedule.next(DateTime::parse_from_rfc3339(from).unwrap().timestamp_millis()).unwrap();
+            [first, schedule.next(first + 1).unwrap()]
+                .map(|at| DateTime::from_timestamp_millis(at).unwrap().naive_utc().to_string())
+        };
+        assert_eq!(times("asia/shanghai", "2026-01-01T00:00:00Z"), ["2026-01-01 18:30:00", "2026-01-02 18:30:00"]);
+        assert_eq!(times("Europe/Berlin", "2026-03-29T00:00:00Z"), ["2026-03-29 01:00:00", "2026-03-30 00:30:00"]);
+        assert_eq!(times("Europe/Berlin", "2026-10-25T00:00:00Z"), ["2026-10-25 00:30:00", "2026-10-26 01:30:00"]);
+        assert_eq!(times("Europe/Berlin", "2026-10-25T01:10:00Z")[0], "2026-10-26 01:30:00");
     }
 }

@@ -10,7 +10,7 @@ use causeway_core::name::Name;
 use causeway_replication::clock;
 use causeway_targets::parameters::Url;
 use ipnet::IpNet;
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{Attributes, write_bytes};
@@ -20,6 +20,8 @@ use crate::{Account, Buses};
 /// Path of all webhooks, as in Apache's server.
 pub const PATH: &str = "/webhook/putEvents";
 const TYPE: &str = "eventbridge:Events:HTTPEvent";
+const FORM_TYPE: &str = "application/x-www-form-urlencoded";
+
 /// Headers that carry credentials.
 const PRIVATE_HEADERS: [&str; 4] = ["authorization", "cookie", "proxy-authorization", "token"];
 
@@ -44,6 +46,15 @@ pub(crate) fn block(text: &str) -> Option<IpNet> {
 /// The host of a referer, which people write with and without a scheme.
 pub(crate) fn host(referer: &str) -> Option<String> {
     Url::parse(referer).or_else(|| Url::parse(&format!("https://{}", referer.trim()))).map(|url| url.address.host)
+}
+
+/// The fields of a query or a form. One that is repeated has an array.
+fn fields(encoded: &[u8]) -> BTreeMap<String, Value> {
+    let mut all = BTreeMap::<String, Vec<_>>::new();
+    form_urlencoded::parse(encoded).for_each(|(name, value)| all.entry(name.into_owned()).or_default().push(value));
+    all.into_iter()
+        .map(|(name, values)| (name, if let [only] = &*values { json!(only) } else { json!(values) }))
+        .collect()
 }
 
 impl Request<'_> {
@@ -85,12 +96,17 @@ impl Request<'_> {
         for (name, value) in self.headers.iter().filter(|(name, _)| !PRIVATE_HEADERS.contains(name)) {
             headers.entry(name).and_modify(|all| all.extend([", ", value])).or_insert_with(|| (*value).to_owned());
         }
-        let query: BTreeMap<_, _> =
-            form_urlencoded::parse(self.query.as_bytes()).filter(|(name, _)| name != "token").collect();
+        let mut query = fields(self.query.as_bytes());
+        query.remove("token");
         let mut data =
             json!({ "headers": headers, "path": PATH, "httpMethod": self.method, "queryString": query }).to_string();
         data.pop();
         data.push(',');
+        // curl sends JSON with this type too.
+        let is_form = self.header("content-type").is_some_and(|kind| kind.to_ascii_lowercase().starts_with(FORM_TYPE));
+        if is_form && !matches!(self.body.trim_ascii_start(), [] | [b'{' | b'[', ..]) {
+            data.extend(["\"form\":", &json!(fields(self.body)).to_string(), ","]);
+        }
         write_bytes(&mut data, "body", self.body, None);
         data.push('}');
         let subject = account.source_arn(&source.bus.name, source.name);

@@ -1,7 +1,7 @@
 //! Splits valid JSON text into values.
 //!
-//! The grammar was checked before. Two errors remain, because the grammar allows them: half of a surrogate pair, and
-//! unlimited depth. Invalid JSON causes an error, never a panic.
+//! The grammar was checked before. One error remains, because the grammar allows it: unlimited depth.
+//! Invalid JSON causes an error, never a panic.
 
 use super::{Error, Json, MAXIMUM_DEPTH, Number};
 
@@ -86,7 +86,9 @@ impl<'t> Parser<'t> {
         self.advance(quoted.len());
         if has_escapes {
             return serde_json::from_str(quoted)
-                .map_err(|_| self.error(start, "a string with half of a surrogate pair"));
+                .ok()
+                .or_else(|| with_half_pairs(quoted))
+                .ok_or_else(|| self.error(start, "a string has a wrong escape"));
         }
         Ok(quoted.trim_matches('"').to_owned())
     }
@@ -133,6 +135,21 @@ impl<'t> Parser<'t> {
     }
 }
 
+/// Reads a string in which half of a surrogate pair stands for U+FFFD. JavaScript writes one when it cuts an emoji.
+fn with_half_pairs(quoted: &str) -> Option<String> {
+    let (mut units, mut rest) = (Vec::new(), quoted.strip_prefix('"')?.strip_suffix('"')?);
+    while let Some((plain, escaped)) = rest.split_once('\\') {
+        let (escape, later) = escaped.split_at_checked(if escaped.starts_with('u') { 5 } else { 1 })?;
+        units.extend(plain.encode_utf16());
+        match escape.strip_prefix('u') {
+            Some(digits) => units.push(u16::from_str_radix(digits, 16).ok()?),
+            None => units.extend(serde_json::from_str::<String>(&format!("\"\\{escape}\"")).ok()?.encode_utf16()),
+        }
+        rest = later;
+    }
+    units.extend(rest.encode_utf16());
+    Some(String::from_utf16_lossy(&units))
+}
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

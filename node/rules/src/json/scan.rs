@@ -89,26 +89,16 @@ fn skip_plain(mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// Reads an escape from after its backslash. Surrogates must come in pairs.
+/// Reads an escape from after its backslash.
 fn escape(bytes: &[u8]) -> Option<&[u8]> {
     match bytes {
         [b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..] => Some(rest),
-        _ => match code_unit(bytes)? {
-            (0xd800..=0xdbff, rest) => match code_unit(rest.strip_prefix(b"\\")?)? {
-                (0xdc00..=0xdfff, rest) => Some(rest),
-                _ => None,
-            },
-            (0xdc00..=0xdfff, _) => None,
-            (_, rest) => Some(rest),
-        },
+        [b'u', rest @ ..] => rest
+            .split_first_chunk::<4>()
+            .filter(|(digits, _)| digits.iter().all(u8::is_ascii_hexdigit))
+            .map(|(_, rest)| rest),
+        _ => None,
     }
-}
-
-/// Reads `u` and four hexadecimal digits.
-fn code_unit(bytes: &[u8]) -> Option<(u32, &[u8])> {
-    let (digits, rest) = bytes.strip_prefix(b"u")?.split_first_chunk::<4>()?;
-    let unit = digits.iter().try_fold(0, |unit, digit| Some(unit << 4 | char::from(*digit).to_digit(16)?))?;
-    Some((unit, rest))
 }
 
 /// Reads a number from after its sign.

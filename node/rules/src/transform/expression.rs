@@ -46,6 +46,19 @@ impl Expression {
         }
     }
 
+    /// Like [`Self::path`], also for a template that is one placeholder.
+    #[must_use]
+    pub fn only_path(&self) -> Option<&Path> {
+        if let Rule::Template(template) = &self.0 { template.only_path() } else { self.path() }
+    }
+
+    /// For each placeholder, the path whose value it inserts unchanged.
+    #[must_use]
+    pub fn placeholders(&self) -> Vec<Option<Path>> {
+        let Rule::Template(template) = &self.0 else { return Vec::new() };
+        template.placeholders().map(|path| path.cloned()).collect()
+    }
+
     /// The value for an event; none for a path without a value.
     ///
     /// # Errors

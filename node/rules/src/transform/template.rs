@@ -59,10 +59,7 @@ impl Insertion {
         // A variable may have a name that looks like a call.
         let call = Escape::of_call(name).filter(|_| variables.number(name).is_none());
         let (escape, name) = call.map_or((None, name), |(escape, argument)| (Some(escape), argument));
-        let Some(variable) = variables.number(name) else {
-            faults.push((position, Reason::UnknownVariable(name.to_owned())));
-            return None;
-        };
+        let variable = variables.number_or_path(name).map_err(|reason| faults.push((position, reason))).ok()?;
         Some(Self { variable, default: default.map(str::to_owned), format, escape })
     }
 }
@@ -157,6 +154,21 @@ impl Template {
             texts.push(is_there.then_some(text));
         }
         Ok(texts)
+    }
+
+    /// For each placeholder, the path whose value it inserts unchanged.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = Option<&Path>> {
+        self.pieces.iter().filter_map(|piece| match piece {
+            Piece::Value(insertion) => {
+                Some(self.variables.path(insertion.variable).filter(|_| insertion.escape.is_none()))
+            }
+            Piece::Text(_) | Piece::Spread(_) => None,
+        })
+    }
+
+    /// The path of a template that is one placeholder.
+    pub(super) fn only_path(&self) -> Option<&Path> {
+        self.placeholders().next().flatten().filter(|_| self.pieces.len() == 1)
     }
 
     /// Paths whose values the template needs.

@@ -66,6 +66,22 @@ impl Variables {
         Some(number)
     }
 
+    /// Like [`Self::number`]. A name that is a path, such as `$.data.id`, needs no definition.
+    pub(super) fn number_or_path(&mut self, name: &str) -> Result<usize, Reason> {
+        if self.number(name).is_none() && name.starts_with('$') {
+            let meaning = VariableValue::Path(Path::parse(name).map_err(Reason::Path)?);
+            self.0.push(Variable { name: name.to_owned(), meaning, used: true });
+        }
+        self.number(name).ok_or_else(|| Reason::UnknownVariable(name.to_owned()))
+    }
+
+    pub(super) fn path(&self, number: usize) -> Option<&Path> {
+        match &self.0.get(number)?.meaning {
+            VariableValue::Path(path) => Some(path),
+            VariableValue::Literal(_) => None,
+        }
+    }
+
     pub(super) fn name(&self, number: usize) -> &str {
         self.0.get(number).map_or("", |variable| &variable.name)
     }

@@ -49,6 +49,8 @@ struct Live {
     ends: BTreeMap<String, Option<i64>>,
     problems: BTreeMap<String, Problem>,
     stop: Option<Stop>,
+    /// Place and id of the event that a problem is about.
+    retried: BTreeMap<String, (Skip, Option<String>)>,
     skips: Vec<Skip>,
     /// [`Moved::copies`], without queues that were replaced.
     copies: BTreeMap<String, Range<i64>>,
@@ -198,8 +200,23 @@ impl Run {
         live.problems.insert(key.to_owned(), Problem { code: code.number(), why, since });
     }
 
+    /// Names the event of a problem, so that an operator can skip it.
+    pub fn set_retried(&self, key: &str, at: Skip, event: Option<String>) {
+        set(&mut self.live().retried, key, (at, event));
+    }
+
+    /// The event of the oldest such problem.
+    pub(super) fn retrying(&self) -> Option<Stop> {
+        let live = self.live();
+        let all = live.retried.iter().filter_map(|(key, event)| Some((live.problems.get(key)?.since, event)));
+        let (since, (at, event)) = all.min_by_key(|(since, _)| *since)?;
+        let problem = Problem { code: ErrorCode::DeliveryFailed.number(), why: String::new(), since };
+        Some(Stop { at: at.clone(), event: event.clone(), problem })
+    }
+
     pub fn clear(&self, key: &str) {
         let mut live = self.live();
+        live.retried.remove(key);
         if live.problems.remove(key).is_some() && live.problems.is_empty() {
             tracing::info!(reader = %self.id, "works again");
         }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{PoisonError, RwLock};
 
 use causeway_api::node_figures::{NodeFigures, NodeLiveness};
@@ -29,6 +30,8 @@ pub struct NodeReport {
     pub figures: NodeFigures,
     /// The leader's knowledge about every node. Empty on other nodes.
     pub known: BTreeMap<NodeId, LeaderKnowledge>,
+    /// Nodes to which it has no connection.
+    pub unreached: Vec<NodeId>,
     pub observations: Observations,
     /// False for nodes of releases that do not report [`Self::followers`].
     pub reports_followers: bool,
@@ -77,6 +80,8 @@ pub type Measure = Box<dyn Fn() -> NodeReport + Send + Sync>;
 pub struct NodeBoard {
     me: NodeId,
     measure: Measure,
+    /// Time of the last backup that this node has served, in seconds since 1970.
+    pub backup_at: AtomicU64,
     observations: RwLock<Observations>,
     followers: RwLock<Option<Followers>>,
     reported: RwLock<BTreeMap<NodeId, NodeReport>>,
@@ -86,7 +91,14 @@ impl NodeBoard {
     /// Starts with this node only. `measure` is called for each report and must not block.
     #[must_use]
     pub fn new(me: NodeId, measure: Measure) -> Self {
-        Self { me, measure, observations: RwLock::default(), followers: RwLock::default(), reported: RwLock::default() }
+        Self {
+            me,
+            measure,
+            backup_at: AtomicU64::default(),
+            observations: RwLock::default(),
+            followers: RwLock::default(),
+            reported: RwLock::default(),
+        }
     }
 
     #[must_use]

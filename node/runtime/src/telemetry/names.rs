@@ -151,6 +151,8 @@ metrics! {
         "Nodes that entered or left the Raft group, or won or lost their vote.";
     DROPPED_MESSAGES = Counter "causeway_transport_dropped_messages_total", "messages", &["direction"],
         "Raft messages that were dropped for want of room or of a connection; they are sent again by themselves.";
+    BACKUP_TIMESTAMP = Gauge "causeway_backup_timestamp_seconds", "seconds", &[],
+        "Time of the last backup that this node has served; 0 if there was none since its start.";
     PEER_CONNECTED = Gauge "causeway_peer_connected", "1", &["peer"],
         "1 while this node has a connection to the other one, otherwise 0.";
     NODE_LIVENESS = Gauge "causeway_node_liveness", "1", &["peer", "region", "role", "liveness"],
@@ -211,6 +213,8 @@ metrics! {
         "Attempts to deliver an event that failed and were repeated. Reported by the leader.";
     BUS_LAG = Gauge "causeway_bus_lag_events", "events", &["bus", "rule", "name"],
         "Messages that a target or source has yet to read. Reported by the leader.";
+    BUS_OPEN_DEAD_LETTERS = Gauge "causeway_bus_open_dead_letter_events", "events", &["bus", "rule", "name"],
+        "Dead letters of a target that were neither sent again nor discarded. Reported by the leader.";
     BUS_STATE = Gauge "causeway_bus_state", "1", &["bus", "rule", "name", "state"],
         "1 for the state that a target or source is in, 0 for the others. Reported by the leader.";
     OTLP_EXPORTED = Counter "causeway_otlp_exported_spans_total", "spans", &[],

@@ -322,6 +322,10 @@ fn every_series_that_an_alert_counts_is_there_from_the_start() {
         names::STREAM_LAG_MESSAGES.name,
         names::BUS_EVENTS.name,
         names::BUS_STATE.name,
+        names::BUS_LAG.name,
+        names::BUS_OPEN_DEAD_LETTERS.name,
+        // The node adds it: `tests/tests/system/buses/company.rs`.
+        names::BACKUP_TIMESTAMP.name,
     ];
     let expressions = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     // Those of links too: `tests/tests/links/monitoring.rs`.

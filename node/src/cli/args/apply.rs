@@ -9,9 +9,19 @@ use crate::cli::args::{Change, Wait};
 /// A file that declares instances, streams and users.
 #[derive(Debug, Args)]
 pub struct DeclaredFile {
-    /// The file, as `causeway export` writes it; - for standard input
+    /// A file as `causeway export` writes it, or a folder of such files; - for standard input
     #[arg(short, long, value_name = "FILE")]
     pub file: PathBuf,
+}
+
+/// A file that is compared with the cluster.
+#[derive(Debug, Args)]
+pub struct ComparedFile {
+    #[command(flatten)]
+    pub declared: DeclaredFile,
+    /// Delete objects that the file lacks, if it has a section for their kind, even an empty one
+    #[arg(long)]
+    pub prune: bool,
 }
 
 /// A file that is to hold.
@@ -19,7 +29,7 @@ pub struct DeclaredFile {
 pub struct ApplyArguments {
     /// Settings to add.
     #[command(flatten)]
-    pub declared: DeclaredFile,
+    pub compared: ComparedFile,
     /// Do not ask before anything is changed
     #[arg(short, long)]
     pub yes: bool,

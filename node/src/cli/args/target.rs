@@ -40,14 +40,19 @@ pub enum TargetCommand {
         #[command(flatten)]
         change: Change,
     },
-    /// Try the event again at which a target has stopped
+    /// Check that a target can be reached with its settings; no event is sent
+    Test {
+        /// BUS/RULE/ID, or the name of an event stream
+        name: String,
+    },
+    /// Try the event again at which a target waits or has stopped
     Retry {
         /// BUS/RULE/ID
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Give up the event at which a target has stopped, and go on
+    /// Give up the event at which a target waits or has stopped, and go on
     Skip {
         /// BUS/RULE/ID
         name: String,
@@ -214,4 +219,41 @@ pub enum SecretCommand {
     },
     #[command(flatten)]
     Object(ObjectCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum DeadLetterCommand {
+    /// List the open dead letters of a target, with their reasons
+    List {
+        /// BUS/RULE/ID, or the name of an event stream
+        target: String,
+        /// At most so many
+        #[arg(long, value_name = "NUMBER", default_value_t = 100)]
+        limit: usize,
+    },
+    /// Show a dead letter with its event
+    Show {
+        /// BUS/RULE/ID, or the name of an event stream
+        target: String,
+        /// As the list shows it
+        id: String,
+    },
+    /// Send dead letters to their target again, and to no other
+    Resend(ChosenLetters),
+    /// Take dead letters off the list without sending them
+    Discard(ChosenLetters),
+}
+
+#[derive(Debug, Args)]
+pub struct ChosenLetters {
+    /// BUS/RULE/ID, or the name of an event stream
+    pub target: String,
+    /// As the list shows it
+    #[arg(value_name = "ID", required_unless_present = "all")]
+    pub ids: Vec<String>,
+    /// All open dead letters of the target
+    #[arg(long, conflicts_with = "ids")]
+    pub all: bool,
+    #[command(flatten)]
+    pub change: Change,
 }

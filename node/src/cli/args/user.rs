@@ -24,6 +24,9 @@ pub enum UserCommand {
         /// Only streams of these names, with * for anything; repeatable. The role holds for nothing else then
         #[arg(long, value_name = "PATTERN")]
         streams: Vec<NamePattern>,
+        /// Own the buses, event streams, connections, destinations and secrets of these names; repeatable
+        #[arg(long, value_name = "PATTERN")]
+        buses: Vec<NamePattern>,
         /// Only these topics, as 'payments*' or 'INSTANCE/payments*'; repeatable
         #[arg(long, value_name = "PATTERN")]
         topics: Vec<TopicPattern>,
@@ -44,6 +47,12 @@ pub enum UserCommand {
         /// All streams, and everything else that the role may do
         #[arg(long)]
         all_streams: bool,
+        /// Own these buses in place of those before; repeatable
+        #[arg(long, value_name = "PATTERN", conflicts_with = "no_buses")]
+        buses: Vec<NamePattern>,
+        /// Own no buses any more
+        #[arg(long)]
+        no_buses: bool,
         /// Only these topics in place of those before; repeatable
         #[arg(long, value_name = "PATTERN", conflicts_with = "all_topics")]
         topics: Vec<TopicPattern>,

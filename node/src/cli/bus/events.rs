@@ -1,6 +1,5 @@
 //! `causeway bus put`, `events` and `trace`.
 
-use std::fmt::Write as _;
 use std::io::Read as _;
 use std::path::Path;
 
@@ -39,15 +38,16 @@ pub(super) fn put(session: &mut Session, arguments: PutArguments) -> Result<Exit
             text.pop();
             let data =
                 data.map(|data| if serde_json::from_str::<&RawValue>(&data).is_ok() { data } else { quoted(&data) });
-            let _ = write!(text, ",\"data\":{}}}", data.as_deref().unwrap_or("null"));
-            text
+            text.extend(data.map(|data| format!(",\"data\":{data}")));
+            text + "}"
         }
     };
     let events =
         RawValue::from_string(text).map_err(|error| Failure::usage(format!("the file is no JSON: {error}")))?;
     let mut answer =
         session.api.post(&format!("{}/events{}", Noun::Bus.path(&name), query(change.dry_run)), Some(&events))?;
-    let PutEventsAnswer { stored } = session.api.read(&answer)?;
+    let PutEventsAnswer { stored, warnings } = session.api.read(&answer)?;
+    warnings.into_iter().for_each(|warning| session.screen.remark(warning));
     let said = match file {
         _ if change.dry_run => "the bus would take it; nothing was stored (--dry-run)".to_owned(),
         Some(_) => format!("bus {name} has stored {}", counted(u64::try_from(stored).unwrap_or(0), "event")),
@@ -148,6 +148,7 @@ pub(super) fn trace(session: &mut Session, bus: &str, id: &str) -> Result<Exit, 
         let [id, kind, source] = [id, kind, source].map(|data| literal(data));
         session.screen.line(format!("event {id}, {kind} from {source}"));
         session.screen.line(format!("  stored {}, in {queue} at offset {offset}", time(*stored_at)));
+        event.warnings.iter().for_each(|warning| session.screen.line(format!("  {warning}")));
         let columns =
             vec![Column::left("RULE"), Column::left("TARGET"), Column::left("STATE"), Column::left("WHY").wrapped()];
         let mut table = Table::new(columns);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use causeway_api::SecretInput;
-use causeway_api::bus::{AllowList, ReaderStatus};
+use causeway_api::bus::{AllowList, ReaderStatus, TargetTest, TestTarget};
 use causeway_api::bus_rule::{
     DeadLetterSettings, ParameterSettings, PutConnection, PutDestination, PutRule, PutSecret, TargetSettings,
 };
@@ -74,6 +74,17 @@ pub fn execute(session: &mut Session, command: TargetCommand) -> Result<Exit, Fa
                 _ => text::show_readers(session, &targets),
             }
             Ok(Exit::Done)
+        }
+        TargetCommand::Test { name } => {
+            let answer = session.api.post("/v1/targets:test", Some(&TestTarget { target: name.clone() }))?;
+            match session.api.read(&answer)? {
+                TargetTest { passed: true, finding } => {
+                    done(session, &answer, format!("{name} passes its test: {finding}"))
+                }
+                TargetTest { passed: false, finding } => {
+                    done(session, &answer, format!("{name} fails its test: {finding}")).map(|_| Exit::Failed)
+                }
+            }
         }
         TargetCommand::Retry { name, change } => {
             split(&name).and_then(|(rule, id)| Noun::Rule.decide(session, rule, Some(id), false, change))

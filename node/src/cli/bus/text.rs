@@ -75,7 +75,7 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
             let code = reader.code.map(|code| format!(" ({code})")).unwrap_or_default();
             table.note(format!("for {}: {why}{code}", ago(since, clock::now())), Tone::Bad);
         }
-        if let Some(stop) = &reader.stop {
+        if let Some(stop) = reader.stop.as_ref().or(reader.retrying.as_ref()) {
             let name = word(&name);
             let event = stop.event.as_ref().map(|id| format!("at event {}; ", literal(id))).unwrap_or_default();
             table.note(
@@ -95,6 +95,12 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
             .collect();
         if !lost.is_empty() {
             table.note(format!("not delivered: {}", lost.join(", ")), Tone::Bad);
+        }
+        if reader.open_dead_letters > 0 {
+            table.note(
+                format!("{} open: causeway dead-letter list {}", grouped(reader.open_dead_letters), word(&name)),
+                Tone::Bad,
+            );
         }
         if let Some(left) = reader.replay_events.filter(|left| *left > 0) {
             table.note(format!("replays: {} left", counted(left, "event")), Tone::Busy);

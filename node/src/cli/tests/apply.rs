@@ -86,9 +86,9 @@ async fn a_file_is_applied_once_and_leaves_a_whole_trail() {
     assert_eq!(exit, Exit::Done, "{done}");
     assert!(done.contains("stream refunds created") && done.contains("stream orders changed"), "{done}");
     let (_, again) = place.run("apply --yes -f", &file).await;
-    assert_eq!(again.trim(), "the cluster is as the file says");
+    assert_eq!(again.lines().next(), Some("the cluster is as the file says"));
     let without_topics = place.write("without.yaml", &FILE.replace(", topics: ['pay*']", ""));
-    assert_eq!(place.run("diff -f", &without_topics).await.1.trim(), "the cluster is as the file says");
+    assert_eq!(place.run("diff -f", &without_topics).await.1.lines().next(), Some("the cluster is as the file says"));
     let state = fixture.cluster.view_now();
     assert_eq!((state.streams.len(), state.links.len(), state.instances.len(), state.users.len()), (3, 1, 3, 1));
 
@@ -129,7 +129,7 @@ links:
     for (file, is_declared) in [(&with, true), (&without, false), (&with, true)] {
         let (exit, done) = place.run("apply --yes -f", file).await;
         assert_eq!((exit, present()), (Exit::Done, (is_declared, is_declared)), "{done}");
-        assert_eq!(place.run("diff -f", file).await.1.trim(), "the cluster is as the file says");
+        assert_eq!(place.run("diff -f", file).await.1.lines().next(), Some("the cluster is as the file says"));
     }
     for (command, expected) in [
         ("link update dr --exclude tests", (true, true)),
@@ -156,7 +156,7 @@ async fn an_objective_is_declared_exported_changed_and_removed() {
     for (file, rpo) in [(&with, Some(30)), (&without, None), (&with, Some(30))] {
         let (exit, done) = place.run("apply --yes -f", file).await;
         assert_eq!((exit, present()), (Exit::Done, (rpo, None)), "{done}");
-        assert_eq!(place.run("diff -f", file).await.1.trim(), "the cluster is as the file says");
+        assert_eq!(place.run("diff -f", file).await.1.lines().next(), Some("the cluster is as the file says"));
     }
     for (command, expected, words) in [
         ("export", (Some(30), None), "rpo_seconds: 30"),

@@ -148,7 +148,7 @@ rules:
     assert_eq!([&target["id"], &target["parameters"]["keys"], &target["parameters"]["body"]], ["01", "007", "1.10"]);
     let exported = place.write("exported.yaml", &place.run("export", Path::new("")).await.1);
     for file in [file, exported] {
-        assert_eq!(place.run("diff -f", &file).await.1.trim(), "the cluster is as the file says");
+        assert_eq!(place.run("diff -f", &file).await.1.lines().next(), Some("the cluster is as the file says"));
     }
     place.server.stop().await;
 }

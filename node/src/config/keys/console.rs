@@ -48,6 +48,12 @@ pub(super) const KEYS: &[Key] = &[
         "\"file:/run/secrets/oidc\"",
         "Secret of the client: env:NAME or file:/path. Not set: a public client.",
     ),
+    optional(
+        "oidc.proxy",
+        Form::Text,
+        "\"http://proxy.example:3128\"",
+        "HTTP proxy through which the node reaches the provider.",
+    ),
     text("oidc.scopes", Form::Text, "openid profile email", "Scopes to ask for, with spaces between."),
     optional(
         "oidc.user_claim",

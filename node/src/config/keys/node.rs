@@ -84,6 +84,18 @@ pub(super) const KEYS: &[Key] = &[
          tokens would travel in clear. Port 0 picks a free port.",
     ),
     optional(
+        "http.public_url",
+        Form::Text,
+        "\"https://ops.example/causeway\"",
+        "Address that users type, if a reverse proxy stands in front of the node. It may have a path.",
+    ),
+    optional(
+        "http.trusted_proxies",
+        Form::Text,
+        "\"127.0.0.1, 10.0.0.0/8\"",
+        "Addresses and blocks of reverse proxies. Only their X-Forwarded-For names the client.",
+    ),
+    optional(
         "http.certificate_file",
         Form::Path,
         "\"/etc/causeway/api.pem\"",

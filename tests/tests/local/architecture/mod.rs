@@ -236,7 +236,7 @@ fn an_installation_has_all_connectors_and_the_sandbox_has_none() {
         let mut tree = Command::new(env!("CARGO"));
         tree.args(["tree", "--frozen", "--edges", "normal", "--prefix", "none", "--package", package]);
         let tree = succeeded(&tree.output().unwrap());
-        ["rskafka", "mysql_async", "tokio-postgres", "lapin", "redis", "rusty-s3"]
+        ["kafka-protocol", "mysql_async", "tokio-postgres", "lapin", "redis", "rusty-s3"]
             .map(|library| tree.lines().any(|line| line.split(' ').next() == Some(library)))
     };
     assert_eq!(has_connectors("causeway"), [true; 6]);

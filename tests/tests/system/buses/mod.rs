@@ -1,6 +1,10 @@
 //! Event buses on real servers: the guides as they are written, each type of target, the clients of EventBridge, and
 //! delivery under faults. Targets deliver only to servers that these tests start and put on the allow-list.
 
+mod cloud_events;
+mod company;
+mod contract;
+mod dead_letters;
 mod real_servers;
 mod rights;
 mod sdks;
@@ -43,6 +47,25 @@ fn the_clients_of_eventbridge_work() {
             ("progress", terraform::progress),
             ("spellings", terraform::spellings),
             ("access control", rights::access_control),
+        ],
+    );
+}
+
+#[test]
+fn events_stay_unchanged_and_failures_can_be_worked_off() {
+    steps::run(
+        &mut Shop::start(),
+        &[
+            ("an SDK of CloudEvents", cloud_events::sdk),
+            ("odd events", cloud_events::odd_events),
+            ("webhooks", cloud_events::webhooks),
+            ("one refused event", dead_letters::skip),
+            ("dead letters", dead_letters::resend),
+            ("a switchover", dead_letters::switchover),
+            ("proxy and client certificate", company::outgoing),
+            ("idle connections", company::idle_connections),
+            ("files", company::files),
+            ("pruning", company::pruning),
         ],
     );
 }

@@ -88,6 +88,13 @@ pub(crate) fn mariadb(shop: &mut Shop) {
     database.query(&format!("ALTER USER {USER} REQUIRE SSL"));
     use_tls(shop, "mysql", &database.0, "");
     shop.wait_delivered("mysql", 4);
+
+    database.query(&format!("ALTER USER {USER} REQUIRE X509"));
+    shop.refused("causeway target test shop/paid/mysql");
+    let [certificate, key] =
+        [&database.0.tls.client_certificate, &database.0.tls.client_key].map(|file| file.display());
+    shop.shell(&format!(r#"causeway target update shop/paid/mysql --set "client_certificate=$(cat {certificate})" --stdin client_key <{key}
+        causeway target test shop/paid/mysql"#));
 }
 
 pub(crate) fn redis(shop: &mut Shop) {

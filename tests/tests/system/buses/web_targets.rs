@@ -116,7 +116,7 @@ pub(crate) fn robots(shop: &mut Shop) {
         let signed = hmac(PASSWORD.as_bytes(), &format!("{}\n{PASSWORD}", request.query("timestamp")));
         request.query("timestamp").len() == 13 && request.query("sign") == STANDARD.encode(signed)
     });
-    let feishu = robot(100, "code", [19_021, 9_499, 11_232], |request| {
+    let feishu = robot(100, "code", [19_021, 19_024, 11_232], |request| {
         let (body, seconds) = (request.json(), request.json()["timestamp"].as_str().unwrap_or_default().to_owned());
         seconds.len() == 10 && body["sign"] == STANDARD.encode(hmac(format!("{seconds}\n{PASSWORD}").as_bytes(), ""))
     });
@@ -168,7 +168,10 @@ pub(crate) fn elasticsearch(shop: &mut Shop) {
     assert_eq!((&counts["dead_letters"], &counts["retries"]), (&json!(1), &json!(1)));
     let last = web.requests().pop().unwrap();
     let lines: Vec<Value> = last.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(lines, [json!({ "index": { "_index": "paid", "_id": "order-3" } }), json!({ "order": 3, "city": "" })]);
+    assert_eq!(
+        lines,
+        [json!({ "index": { "_index": "paid", "_id": "test#order-3" } }), json!({ "order": 3, "city": "" })]
+    );
 }
 
 /// Signature Version 4 in the query, as Amazon documents it for S3.
@@ -176,8 +179,12 @@ fn is_signed_for_s3(request: &Request) -> bool {
     let (path, query) = request.path.split_once('?').unwrap();
     let mut pairs: Vec<&str> = query.split('&').filter(|pair| !pair.starts_with("X-Amz-Signature=")).collect();
     pairs.sort_unstable();
-    let canonical =
-        format!("PUT\n{path}\n{}\nhost:{}\n\nhost\nUNSIGNED-PAYLOAD", pairs.join("&"), request.header("host"));
+    let canonical = format!(
+        "PUT\n{path}\n{}\ncontent-md5:{}\nhost:{}\n\ncontent-md5;host\nUNSIGNED-PAYLOAD",
+        pairs.join("&"),
+        request.header("content-md5"),
+        request.header("host")
+    );
     let credential = request.query("X-Amz-Credential");
     let (user, scope) = credential.split_once('/').unwrap();
     let key = scope.split('/').fold(format!("AWS4{PASSWORD}").into_bytes(), |key, part| hmac(&key, part));
@@ -191,6 +198,7 @@ pub(crate) fn s3(shop: &mut Shop) {
     let calls = AtomicUsize::new(0);
     let web = Web::start(move |request| match calls.fetch_add(1, Ordering::SeqCst) {
         _ if !is_signed_for_s3(request) => Response::new(403, "<Error><Code>SignatureDoesNotMatch</Code></Error>"),
+        1 => Response::new(400, "<Error><Code>AuthorizationQueryParametersError</Code></Error>"),
         0 => Response::new(503, "<Error><Code>SlowDown</Code></Error>"),
         _ => Response::new(200, ""),
     });
@@ -200,9 +208,11 @@ pub(crate) fn s3(shop: &mut Shop) {
         "--type s3",
         &[("s3.example.com:443", &web.address()), ("https://s3.example.com", &web.url(""))],
     );
+    shop.shell("echo for-an-hour | causeway target update shop/paid/s3 --stdin session_token");
     shop.put(&[order(1, "呼 a?b"), order(2, "../../other")]);
     assert_eq!(shop.wait_state("s3", "faulted", "..")["counts"]["retries"], 1);
-    let [_, stored] = &web.requests()[..] else { panic!("there are two requests") };
-    assert!(stored.path.starts_with("/orders/paid/%E5%91%BC%20a%3Fb/order-1.json?"), "{}", stored.path);
+    let [_, _, stored] = &web.requests()[..] else { panic!("there are three requests") };
+    assert_eq!(stored.query("X-Amz-Security-Token"), "for-an-hour");
+    assert!(stored.path.starts_with("/orders/paid/%E5%91%BC%20a%3Fb/test-order-1.json?"), "{}", stored.path);
     assert_eq!(stored.json()["id"], "order-1");
 }

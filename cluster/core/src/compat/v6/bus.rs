@@ -26,7 +26,7 @@ frozen! {
         Record { node: NodeId, reports: Vec<Report> },
         Decide { reader: ReaderId, at: Skip, decision: Decision },
         Replay { rules: Vec<RuleId>, replay: Option<Replay> },
-    } later { At, Move };
+    } later { At, Move, LockDeadLetters, CloseDeadLetters };
     struct Report = bus::Report {
         reader: ReaderId, epoch: Epoch, revision: u64, progress: ReaderProgress, stop: Option<Stop>, releases: bool,
     };

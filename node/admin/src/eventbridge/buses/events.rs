@@ -66,11 +66,12 @@ impl Action<'_> {
 
     /// An event with a fault fails alone.
     async fn store_events(&self, bus: &str, events: Vec<Result<Event<'_>, Rejected>>) -> Result<Value, Fault> {
-        if bus == DEFAULT_BUS {
+        let cluster = &self.site.context.cluster;
+        if bus == DEFAULT_BUS && find_bus(&cluster.view(), bus).is_err() {
             self.bus_named(bus).await?;
         }
         let missing = [ErrorCode::NoSuchObject, ErrorCode::NoSuchPath];
-        let bus = open_bus(&self.state(), self.who, bus)
+        let bus = open_bus(&cluster.view(), self.who, bus)
             .map_err(|error| if missing.contains(&error.code()) { no_bus(bus) } else { error.into() })?;
         let stamp = self.site.context.buses.stamp(&bus, self.who.address);
         let (mut accepted, mut checked) = (Vec::with_capacity(events.len()), Vec::with_capacity(events.len()));
@@ -112,7 +113,7 @@ impl Action<'_> {
         let bus = self.parameters.required("EventBusName")?;
         find_bus(&self.state(), bus)?;
         let wanted = EventQuery { source: self.parameters.text("EventSource").map(str::to_owned), ..wanted };
-        Ok((bus, query(self.site, bus, &wanted).await?))
+        Ok((bus, query(self.site, self.who, bus, &wanted).await?))
     }
 
     async fn with_id(&self) -> Result<(&str, Vec<EventView>), Fault> {

@@ -145,7 +145,7 @@ impl Action<'_> {
             None => {}
         }
         if let Some(ends) = &ends {
-            view = Arc::clone(&ends.view);
+            view = self.who.bus_view(Arc::clone(&ends.view));
         }
         let spec = self.checker(&view).source(&request).map_err(|faults| refused("EventSource", &faults))?;
         let spec = SourceSpec { annotation: annotation(sent)?, ..spec };

@@ -31,12 +31,12 @@ use crate::eventbridge::import::{ANNOTATION, expect_no_functions};
 use crate::eventbridge::instances::End;
 use crate::eventbridge::model::{RunOptions, without_nulls};
 use crate::http::answer::Error;
-use crate::http::permission::expect_whole;
+use crate::http::permission::expect_buses;
 
 const APACHE_KAFKA: &str = "SourceApacheKafkaParameters";
 const BUS: &str = "SourceEventBusParameters";
 const ROCKETMQ_SINK: &str = "SinkRocketMQParameters";
-/// Members of [`APACHE_KAFKA`] that make a connection. It refuses those for client certificates by their names.
+/// Members of [`APACHE_KAFKA`] that make a connection. It refuses the password of a key by its name.
 const CONNECTION: [&str; 9] = [
     "Bootstraps",
     "SecurityProtocol",
@@ -64,7 +64,8 @@ fn own_connection(stream: &str) -> String {
 impl Action<'_> {
     /// The event stream with this name, for a user who may see it.
     pub(in crate::eventbridge) fn event_stream(&self, name: &str) -> Option<Stored<EventStreamSpec>> {
-        self.state().catalog.streams.get(&Name::long(name).ok()?).filter(|_| self.who.sees_everything()).cloned()
+        let (view, name) = (self.site.context.cluster.view(), Name::long(name).ok()?);
+        view.catalog.streams.get(&name).filter(|_| self.who.owns(&view, &ObjectId::Stream(name.clone()))).cloned()
     }
 
     /// The one kind that the parameter `Source` or `Sink` describes, and its members.
@@ -128,7 +129,7 @@ impl Action<'_> {
 
     /// Creates an event stream that waits for its first start, or changes one.
     pub(in crate::eventbridge) async fn put_event_stream(&self, before: Option<&Stored<EventStreamSpec>>) -> Answer {
-        expect_whole(self.who, Role::Operator)?;
+        expect_buses(self.who, Role::Operator)?;
         expect_no_functions(self.parameters)?;
         let (view, name, mut needs) = (self.state(), self.name()?, Needs::default());
         let run = match (self.parameters.object::<RunOptions>("RunOptions")?, before) {
@@ -206,7 +207,8 @@ impl Action<'_> {
         version: Option<u64>,
         needs: Needs,
     ) -> Result<Name, Fault> {
-        let mut view = needs.instances.as_ref().map_or_else(|| self.state(), |ends| Arc::clone(&ends.view));
+        let mut view =
+            needs.instances.as_ref().map_or_else(|| self.state(), |ends| self.who.bus_view(Arc::clone(&ends.view)));
         let (mut objects, refuse) = (Vec::new(), |faults: Vec<_>| refused("EventStreaming", &faults));
         if let Some(connection) = &needs.connection {
             let object = Object::Connection(Arc::new(self.checker(&view).connection(connection).map_err(refuse)?));
@@ -221,8 +223,7 @@ impl Action<'_> {
         }
         let spec = self.checker(&view).event_stream(request).map_err(refuse)?;
         let (name, stream) = (spec.name.clone(), Object::Stream(Arc::new(spec)));
-        self.site.check_version(Command::Bus(BusCommand::Delete { id: stream.id() }).since())?;
-        view.check_put(&stream, version).map_err(Error::from)?;
+        crate::buses::objects::check(self.site, self.who, &view, &stream, version)?;
         if let Some(ends) = &needs.instances {
             ends.register(self.site, self.who).await?;
         }

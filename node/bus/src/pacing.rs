@@ -15,24 +15,24 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// Spaces events evenly.
-pub(super) struct Pacer {
+pub(crate) struct Pacer {
     interval: Duration,
     next: Mutex<Instant>,
 }
 
 impl Pacer {
-    pub(super) fn new(least: Duration, events_per_second: Option<u32>) -> Self {
+    pub(crate) fn new(least: Duration, events_per_second: Option<u32>) -> Self {
         let wanted = events_per_second.and_then(|rate| Duration::from_secs(1).checked_div(rate));
         Self { interval: least.max(wanted.unwrap_or_default()), next: Mutex::new(Instant::now()) }
     }
 
-    pub(super) fn batch_size(&self) -> usize {
+    pub(crate) fn batch_size(&self) -> usize {
         let events = BATCH_TIME.as_nanos().checked_div(self.interval.as_nanos());
         events.and_then(|events| usize::try_from(events.max(1)).ok()).unwrap_or(usize::MAX)
     }
 
     /// Reserves the time of so many events, and returns how long to wait for it.
-    pub(super) fn reserve(&self, events: usize) -> Duration {
+    pub(crate) fn reserve(&self, events: usize) -> Duration {
         let (mut next, now) = (self.next.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
         let turn = (*next).max(now.checked_sub(SLACK).unwrap_or(now));
         *next = turn + self.interval.saturating_mul(u32::try_from(events).unwrap_or(u32::MAX));
@@ -40,14 +40,14 @@ impl Pacer {
     }
 
     /// Sends nothing for a while, because the target asked for that.
-    pub(super) fn pause(&self, time: Duration) {
+    pub(crate) fn pause(&self, time: Duration) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         *next = (*next).max(Instant::now() + time.min(LONGEST_PAUSE));
     }
 }
 
 /// Wait before a retry, counted from 1; none if the strategy has no such retry. `random` is any number.
-pub(super) fn retry_wait(strategy: RetryStrategy, retry: u32, random: u32) -> Option<Duration> {
+pub(crate) fn retry_wait(strategy: RetryStrategy, retry: u32, random: u32) -> Option<Duration> {
     match strategy {
         RetryStrategy::BackoffRetry => (retry <= 3).then(|| Duration::from_millis(10_000 + u64::from(random % 10_000))),
         RetryStrategy::ExponentialDecayRetry => {

@@ -1,0 +1,157 @@
+//! The parameters of all targets, with their types and EventBridge's names. Checks and forms are made from these.
+
+mod types;
+
+use causeway_rules::transform::Expression;
+
+pub use self::types::{Body, FromParameter, Key, Number, Pairs, Statuses, Use};
+use self::types::{choices, settings};
+use crate::parameters::{Parameters, Url};
+
+choices! {
+    HttpMethod { Post = "POST", Put = "PUT", Patch = "PATCH", Delete = "DELETE", Get = "GET", Head = "HEAD" }
+    /// Modes of CloudEvents over HTTP.
+    HttpMode { Structured = "structured", Binary = "binary" }
+    TokenMethod { Post = "POST", Get = "GET", Put = "PUT" }
+    TokenAuthentication { Body = "body", Basic = "basic" }
+    BulkAction { Index = "index", Create = "create" }
+    SecurityProtocol { Plaintext = "PLAINTEXT", Ssl = "SSL", SaslPlaintext = "SASL_PLAINTEXT", SaslSsl = "SASL_SSL" }
+    SaslMechanism { Plain = "PLAIN", ScramSha256 = "SCRAM-SHA-256", ScramSha512 = "SCRAM-SHA-512" }
+    Addressing { Path = "path", Host = "host" }
+    /// Commands that write data. Others could run scripts from events, change the server or block the connection.
+    RedisCommand {
+        Xadd = "XADD", Rpush = "RPUSH", Lpush = "LPUSH", Publish = "PUBLISH", Set = "SET", Setex = "SETEX", Del = "DEL",
+        Unlink = "UNLINK", Expire = "EXPIRE", Incr = "INCR", Incrby = "INCRBY", Hset = "HSET", Hdel = "HDEL",
+        Hincrby = "HINCRBY", Sadd = "SADD", Srem = "SREM", Zadd = "ZADD", Zincrby = "ZINCRBY", Zrem = "ZREM",
+        Pfadd = "PFADD", Geoadd = "GEOADD",
+    }
+}
+
+settings! {
+    /// Every type has these.
+    Limits {
+        batch_size: Option<Number<1, 10_000>> = Constant since 7,
+        timeout_seconds: Option<Number<1, 300>> = Constant since 7,
+    }
+    ConnectionName { connection: Option<String> = Address ["InstanceId"] }
+    Server { address: String = Address ["ConnectionStringAndPort"], tls: bool = Address }
+    Login {
+        username: Option<String> = Constant ["AccountName", "SaslUser"],
+        password: Option<String> = Secret ["AccountPassword", "SaslPassword"],
+    }
+    Certificates {
+        ca_certificate: Option<String> = Address,
+        client_certificate: Option<String> = Constant ["SslKeystoreCertificateChain"] since 7,
+        client_key: Option<String> = Secret ["SslKeystoreKey"] since 7,
+    }
+    Proxy {
+        proxy: Option<Url> = Address since 7,
+        proxy_username: Option<String> = Constant since 7,
+        proxy_password: Option<String> = Secret since 7,
+    }
+    ApiKey { api_key_name: Option<String> = Constant, api_key_value: Option<String> = Secret }
+    TokenRequest {
+        token_url: Option<Url> = Address,
+        token_method: Option<TokenMethod> = Constant,
+        token_authentication: Option<TokenAuthentication> = Constant since 7,
+        client_id: Option<String> = Constant,
+        client_secret: Option<String> = Secret,
+        token_body: Pairs = Secret,
+        token_header: Pairs = Secret,
+        token_query: Pairs = Secret,
+    }
+
+    Topic {
+        instance: String = Address ["InstanceId"],
+        topic: String = Address,
+        body: Body = PerEvent,
+        properties: Option<Expression> = PerEvent,
+        keys: Option<Expression> = PerEvent,
+        tags: Option<Expression> = PerEvent ["tag"],
+        sharding_key: Option<Expression> = PerEvent,
+    }
+    Bus { bus: String = Constant ["EventBusName"], body: Body = PerEvent }
+
+    HttpEndpoint { url: Url = Url, method: Option<HttpMethod> = Constant, token: Option<String> = Secret }
+    DestinationName { destination: String = Address ["Name"] }
+    HttpMessage {
+        body: Body = PerEvent ["BodyParameters"],
+        headers: Option<Expression> = PerEvent ["HeaderParameters"],
+        query: Option<Expression> = PerEvent ["QueryStringParameters"],
+        mode: Option<HttpMode> = Constant since 7,
+        final_statuses: Option<Statuses> = Constant since 7,
+    }
+
+    /// The address of a robot holds its token.
+    Robot {
+        url: Url = Secret,
+        text: Option<Expression> = PerEvent,
+        body: Option<Expression> = PerEvent,
+        ca_certificate: Option<String> = Address since 7,
+    }
+    RobotKey { secret_key: Option<String> = Secret }
+
+    SearchServer { url: Url = Url }
+    Document {
+        index: Expression = PerEvent,
+        document_id: Option<Expression> = PerEvent,
+        action: Option<BulkAction> = Constant,
+        delete_on_null: bool = Constant since 7,
+        body: Body = PerEvent,
+    }
+
+    KafkaServers {
+        bootstrap_servers: String = Address ["Bootstraps"],
+        security_protocol: Option<SecurityProtocol> = Address,
+        sasl_mechanism: Option<SaslMechanism> = Address,
+    }
+    KafkaMessage {
+        topic: String = Constant,
+        key: Option<Expression> = PerEvent,
+        body: Option<Expression> = PerEvent ["Value"],
+        headers: Option<Expression> = PerEvent,
+        timestamp: Option<Expression> = PerEvent since 7,
+        partition: Option<Expression> = PerEvent since 7,
+        mirror: bool = Constant since 7,
+    }
+
+    SqlLogin {
+        database: String = Constant ["DBName"],
+        username: String = Constant ["AccountName", "SaslUser"],
+        password: Option<String> = Secret ["AccountPassword", "SaslPassword"],
+    }
+    SqlStatement { statement: Expression = PerEvent ["ExecuteSQL"] }
+
+    AmqpLogin {
+        username: String = Constant ["AccountName", "SaslUser"],
+        password: String = Secret ["AccountPassword", "SaslPassword"],
+    }
+    AmqpMessage {
+        vhost: Option<String> = Constant ["VirtualHostName"],
+        exchange: Option<String> = Constant,
+        routing_key: Option<Expression> = PerEvent,
+        queue: Option<String> = Constant ["QueueName"],
+        body: Body = PerEvent,
+        message_id: Option<Expression> = PerEvent,
+        headers: Option<Expression> = PerEvent ["Properties"],
+    }
+
+    RedisDatabase { database: Option<Number<0, 65_535>> = Constant ["DBName"] }
+    /// `arguments` is a JSON array; without it the only further argument is the event.
+    RedisWrite {
+        command: RedisCommand = Constant,
+        key: Expression = PerEvent,
+        arguments: Option<Expression> = PerEvent,
+    }
+
+    S3Bucket {
+        url: Url = Address,
+        bucket: String = Constant,
+        region: Option<String> = Constant,
+        addressing: Option<Addressing> = Constant,
+        access_key: String = Constant,
+        secret_key: String = Secret,
+        session_token: Option<String> = Secret since 7,
+    }
+    S3Object { key: Expression = PerEvent, body: Body = PerEvent }
+}

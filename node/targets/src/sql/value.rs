@@ -1,0 +1,104 @@
+//! A value of an event with its JSON type, which decides how it is written to a column.
+
+use bytes::Bytes;
+use causeway_rules::json::Json;
+use causeway_rules::path::Path;
+use chrono::{DateTime, FixedOffset};
+
+use crate::Event;
+use crate::event::plain;
+
+/// Largest exponent of a number that is written out. No exact type of MySQL has more digits.
+const MAXIMUM_EXPONENT: u32 = 65;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Value {
+    Text(String),
+    /// As it is written.
+    Number(String),
+    Bool(bool),
+    /// An object or an array.
+    Json(String),
+    Bytes(Bytes),
+    /// Made by the template. The database reads it like a quoted constant.
+    Literal(String),
+}
+
+impl Value {
+    /// None for null, and for a missing value.
+    pub(crate) fn at(event: &Event, path: &Path, as_bytes: bool) -> Result<Option<Self>, String> {
+        if let Some(text) = event.encoded_text(path.steps()) {
+            return Ok(Some(Self::Text(text)));
+        }
+        let bytes = if as_bytes { event.binary(path.steps())? } else { None };
+        Ok(bytes.map(Self::Bytes).or_else(|| Self::of(event.raw(path.steps())?)))
+    }
+
+    pub(crate) fn of(json: &str) -> Option<Self> {
+        Some(match json.bytes().next()? {
+            b'n' => return None,
+            b't' | b'f' => Self::Bool(json == "true"),
+            b'"' => Self::Text(plain(json).into_owned()),
+            b'{' | b'[' => {
+                Self::Json(Json::parse(json).map_or_else(|_| json.to_owned(), |compact| compact.to_string()))
+            }
+            _ => Self::Number(json.to_owned()),
+        })
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Text(text) | Self::Number(text) | Self::Json(text) | Self::Literal(text) => text.as_bytes(),
+            Self::Bool(true) => b"true",
+            Self::Bool(false) => b"false",
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+
+    /// A string in the form that a column of JSON takes. None if it holds an object or an array, and is meant as that.
+    pub(crate) fn json_string(&self) -> Option<String> {
+        let Self::Text(text) = self else { return None };
+        let is_document = text.trim_start().starts_with(['{', '[']) && Json::parse(text).is_ok();
+        serde_json::to_string(text).ok().filter(|_| !is_document)
+    }
+
+    /// A time with its offset from UTC: of RFC 3339, or with `+0800` as Java writes it, or with PostgreSQL's `+08`.
+    pub(crate) fn time(&self) -> Option<DateTime<FixedOffset>> {
+        let text = str::from_utf8(self.bytes()).ok()?;
+        let parse = |format| DateTime::parse_from_str(text, format).ok();
+        DateTime::parse_from_rfc3339(text).ok().or_else(|| ["%FT%T%.f%#z", "%F %T%.f%#z"].into_iter().find_map(parse))
+    }
+
+    /// A number without an exponent, and without zeros at the end of its fraction: `7` for `7.0`.
+    pub(crate) fn decimal(&self) -> Option<String> {
+        let text = str::from_utf8(self.bytes()).ok()?;
+        let (sign, text) = text.split_at(usize::from(text.starts_with('-')));
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let exponent = exponent.parse::<i32>().ok().filter(|exponent| exponent.unsigned_abs() <= MAXIMUM_EXPONENT)?;
+        let zeros = "0".repeat(usize::try_from(exponent.unsigned_abs()).ok()?);
+        let (digits, point) = if exponent < 0 {
+            ([&zeros, whole, fraction].concat(), whole.len())
+        } else {
+            ([whole, fraction, &zeros].concat(), whole.len() + zeros.len())
+        };
+        if whole.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let (whole, fraction) = digits.split_at(point);
+        let (whole, fraction) = (whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
+        Some(format!("{sign}{whole:0>1}{}{fraction}", if fraction.is_empty() { "" } else { "." }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_written_out_exactly() {
+        let decimal = |text: &str| Value::Number(text.to_owned()).decimal().unwrap_or_default();
+        let found = ["7.0", "1E+3", "-12.50e-3", "9.007199254740993e15", "0", "1e999", "e1", "七"].map(decimal);
+        assert_eq!(found, ["7", "1000", "-0.0125", "9007199254740993", "0", "", "", ""]);
+    }
+}
