@@ -1,8 +1,8 @@
 //! Writes to the primary of a topic, as durably as was asked for.
 //!
 //! A master may store a message without its slave or its disk. A put then fails. A run goes on, as a stream does, and
-//! its positions wait until the same broker has confirmed a later send. If the connection ends before that, the run
-//! ends, and the next one writes those events again.
+//! its positions wait until the same broker has confirmed a later send. If the connection ends or the primary moves
+//! before that, the run ends, and the next one writes those events again.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -97,8 +97,11 @@ impl Writer {
         if open.is_empty() && acks().all(|ack| ack.unconfirmed.is_none()) {
             return;
         }
-        for ack in open.values() {
-            if ack.client.connect_for_send(&ack.queue).await.ok() != Some(ack.connection) {
+        for ((at, queue), ack) in &*open {
+            // No later send confirms one to an instance that is the standby by now.
+            let written = Endpoint { instance: at.clone(), topic: queue.topic.to_string() };
+            let has_moved = self.buses.view().primary_of(&written) != written;
+            if has_moved || ack.client.connect_for_send(queue).await.ok() != Some(ack.connection) {
                 tracing::warn!(reader = %run.id, "a broker may have lost unconfirmed events: writes them again");
                 return run.end.stop();
             }

@@ -50,7 +50,8 @@ impl State {
         {
             return None;
         }
-        let (name, other) = match self.link_stream(link, topic) {
+        let stream = self.link_stream(link, topic);
+        let (name, other) = match stream {
             Some(stream) => (stream.link.as_ref()?.topic.as_str(), stream.spec.target.clone()),
             // Topics for dead letters and traces are created with their first message.
             None if topic.instance == spec.source && !topic.topic.starts_with('%') => {
@@ -61,7 +62,17 @@ impl State {
             None => return None,
         };
         let rules = spec.options_for(name).rules;
-        (spec.selects(name) && rules.select_everything() && rules.are_only_tags()).then_some(other)
+        // A link leaves some topics out although they match, such as those for replies.
+        let is_never_copied = || stream.is_none() && self.is_source(topic) && self.link_stream(link, &other).is_none();
+        (spec.selects(name) && rules.select_everything() && rules.are_only_tags() && !is_never_copied())
+            .then_some(other)
+    }
+
+    /// True if a source or an event stream reads a topic.
+    fn is_source(&self, topic: &Endpoint) -> bool {
+        let of_buses = self.catalog.sources.values().map(|source| &source.spec.origin);
+        let of_streams = self.catalog.streams.values().filter_map(|stream| stream.spec.source.origin());
+        of_buses.chain(of_streams).any(|origin| origin.topic() == Some(topic))
     }
 
     fn topic_prefix(&self, instance: &Name) -> String {
@@ -94,8 +105,12 @@ impl State {
         reader.epoch = Epoch(entry.index);
         reader.progress.positions = super::reader::positions_at(&to.offsets);
         reader.progress.counts.missing = reader.progress.counts.missing.saturating_add(to.missing);
+        if to.missing > 0 {
+            reader.extensions.lost_at = Some(entry.at);
+        }
         (reader.progress.lag, reader.progress.problem) = (None, None);
         reader.skips.clear();
+        reader.extensions.retrying = None;
         reader.disabled_at.iter_mut().for_each(|ends| ends.clear());
         reader.replay.iter_mut().for_each(|replay| replay.spans.clone_from(&to.replay));
         reader.extensions.topic = Some(to.topic.clone());

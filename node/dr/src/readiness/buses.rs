@@ -39,9 +39,15 @@ impl Users {
             for topic in object.topics() {
                 if view.counterpart(link, topic).is_some() {
                     users.follow.insert(object.id().to_string());
-                } else if view.link_of(topic).is_none() && (is_linked(topic) || primary.contains(&topic.instance)) {
+                    continue;
+                }
+                // A topic that has followed another link follows no second one.
+                let used = view.primary_of(topic);
+                let is_unprotected = view.link_of(topic).is_none() && primary.contains(&topic.instance);
+                let is_closable = is_linked(&used) && (used != *topic || view.link_of(topic).is_none());
+                if is_unprotected || is_closable {
                     users.stay.insert(object.id().to_string());
-                    users.stay_in_link |= is_linked(topic);
+                    users.stay_in_link |= is_closable;
                 }
             }
         }
@@ -126,6 +132,29 @@ mod tests {
             let found = checked(&State { cluster_version, ..with_a_bus(at) }, true).unwrap();
             assert!(found.0 == verdict && found.1.ends_with(ALL), "{at}, {cluster_version}: {found:?}");
         }
+    }
+
+    #[test]
+    fn a_source_stays_if_its_topic_matches_and_is_not_copied() {
+        let mut view = with_a_bus("qingdao");
+        view.streams.retain(|_, stream| !["refunds", "failed"].contains(&&*stream.spec.source.topic));
+        let (verdict, message) = checked(&view, true).unwrap();
+        assert!(verdict == Verdict::AtRisk && message.ends_with(": source reader"), "{message}");
+    }
+
+    #[test]
+    fn a_bus_that_has_followed_one_link_is_not_protected_by_the_next() {
+        let mut view = with_a_bus("qingdao");
+        view.links.get_mut(&name("dr")).unwrap().primary = name("hohhot");
+        let mut next = view.links[&name("dr")].clone();
+        (next.spec.name, next.spec.source, next.spec.target) = (name("next"), name("hohhot"), name("shanghai"));
+        let mut stream = view.streams_of_link(&name("dr")).find(|it| it.spec.source.topic == "events").unwrap().clone();
+        stream.spec.source = stream.spec.target.clone();
+        stream.spec.target.instance = name("shanghai");
+        stream.link.as_mut().unwrap().link = name("next");
+        view.streams.insert(name("next.events"), stream);
+        let found = check(&view, &next, true).next().unwrap();
+        assert!(found.verdict == Verdict::AtRisk && found.message.ends_with(": bus shop"), "{}", found.message);
     }
 
     #[test]

@@ -25,7 +25,7 @@ use causeway_rocketmq::wire::record::Record;
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::queue::{REWIND_MARGIN, copy_of};
 use crate::connections::{ClientPool, Purpose};
@@ -36,6 +36,8 @@ use crate::readers::run::{Ended, Run, WHOLE, waits};
 const SETTLE: Duration = Duration::from_secs(1);
 /// Timeout for requests to the old primary, which may be lost.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for which a reader waits after a switchover for events that only the old primary has.
+const STANDBY_PATIENCE: Duration = Duration::from_secs(600);
 /// Maximum wait for the last copies. Later ones are delivered too, and may be out of order.
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,6 +51,7 @@ pub(super) async fn follow_link(
     proposer: &impl Proposer,
 ) -> Result<bool, Ended> {
     let (Some(from), Some(to), mut waits) = (&run.topic, &run.wanted, waits()) else { return Ok(false) };
+    let began = Instant::now();
     loop {
         let attempt = async {
             let is_planned = link_between(&proposer.view(), from, to).is_none_or(|link| !link.undecided);
@@ -58,6 +61,10 @@ pub(super) async fn follow_link(
             let missing = translation.missing;
             if missing > 0 && ends.is_some() {
                 return Ok(false);
+            }
+            if missing > 0 && is_planned && began.elapsed() < STANDBY_PATIENCE {
+                let why = format!("{} has events without a copy, and does not answer", from.instance);
+                return Err(RequestError::new(ErrorCode::Unreachable, why));
             }
             let Reader { epoch, revision, .. } = *run.reader;
             tracing::info!(reader = %run.id, from = %from.instance, to = %to.instance, "follows its link");
