@@ -53,15 +53,16 @@ class Kubelet:
         self.pods, self.ended, self.addresses = {}, [], iter(range(10, 250))
         # Names of pods that stay pending.
         self.held = set()
+        # Names of pods whose DNS answers stay as they are.
+        self.stale = set()
         (work / "root").mkdir()
-        (work / "hosts").touch()
         (work / "nsswitch.conf").write_text("hosts: files\n")
         text = (HERE.parents[1] / "Containerfile").read_text()
         self.entrypoint = json.loads(re.search(r"^ENTRYPOINT (.*)", text, re.MULTILINE)[1])
         # The binary of a test build needs its libraries.
         libraries = re.findall(r"(/\S+) \(", subprocess.run(["ldd", binary], capture_output=True, text=True).stdout)
         self.image = [(str(binary), self.entrypoint[0], True), *((path, path, True) for path in libraries)]
-        self.image += [(str(work / name), f"/etc/{name}", True) for name in ("hosts", "nsswitch.conf")]
+        self.image += [(str(work / "nsswitch.conf"), "/etc/nsswitch.conf", True)]
         self.image += [(f"/dev/{name}", f"/dev/{name}", False) for name in ("null", "urandom")]
 
     def get(self, path):
@@ -97,8 +98,10 @@ class Kubelet:
                 for pod in self.pods.values():
                     if pod.spec.get("subdomain") == name and spec["selector"].items() <= pod.labels.items():
                         lines.append(f"{pod.address} {pod.spec['hostname']}.{name}.{space}.svc.cluster.local")
-        with open(self.work / "hosts", "r+b", buffering=0) as hosts:
-            hosts.write("\n".join(lines).encode().ljust(HOSTS_BYTES, b"\n"))
+        for pod in self.pods.values():
+            if pod.name not in self.stale:
+                with open(pod.folder / "hosts", "r+b", buffering=0) as hosts:
+                    hosts.write("\n".join(lines).encode().ljust(HOSTS_BYTES, b"\n"))
 
 
 class Pod:
@@ -109,6 +112,7 @@ class Pod:
         self.address, self.wire = f"10.77.0.{number}", f"pod{number}"
         self.folder = kubelet.work / f"{self.wire}-{self.name}"
         self.folder.mkdir()
+        (self.folder / "hosts").touch()
         self.pending = list(self.spec["initContainers"])
         self.processes, self.status, self.stopping_since, self.signalled = {}, None, None, False
         # Unlike `ready`, `serves` stays true if a probe fails later.
@@ -168,6 +172,7 @@ class Pod:
                 value = {"metadata.name": self.name}[source["fieldRef"]["fieldPath"]]
             environment[variable["name"]] = value
         mounts = [(str(self.volumes[at["name"]]), at["mountPath"], at.get("readOnly")) for at in container["volumeMounts"]]
+        mounts.append((str(self.folder / "hosts"), "/etc/hosts", True))
         security = self.spec["securityContext"]
         spec = {
             "root": str(self.kubelet.work / "root"), "mounts": self.kubelet.image + mounts, "environment": environment,

@@ -29,7 +29,8 @@ EVERY_VALUE = {
     "cluster": {
         "found": False, "otherPeers": ["o-0.example:7501"], "removedNodes": ["n"], "domain": "k", "listenAddress": "[::]",
     },
-    "storage": {"size": "1Ti", "className": "fast"}, "service": {"type": "NodePort", "annotations": {"a": "b"}},
+    "storage": {"size": "1Ti", "className": "fast"},
+    "service": {"type": "NodePort", "nameServerPort": 9876, "annotations": {"a": "b"}},
     "resources": {"limits": {"cpu": 2}}, "stop": {"delaySeconds": 30, "graceSeconds": 600},
     "pod": {
         "onePerMachine": False, "labels": {"a": "b"}, "annotations": {"a": "b"}, "nodeSelector": {"a": "b"},
@@ -110,6 +111,7 @@ class Check:
         # The API server validates every object. The service account is missing, so no pod is created.
         (self.work / "every.json").write_text(json.dumps(EVERY_VALUE))
         self.plane.helm("install", "every", CHART, "--values", self.work / "every.json")
+        assert self.plane.helm("get", "manifest", "every").count("{name: name-server, port: 9876}") == 2
         self.plane.helm("uninstall", "every")
         self.kubelet.held = {"causeway-2"}
         self.helm("install", "--set=stop.delaySeconds=1")
@@ -168,8 +170,18 @@ class Check:
     def an_upgrade_replaces_one_pod_at_a_time_and_keeps_the_secrets(self):
         token = base64.b64encode(b"cwy_" + os.urandom(20).hex().encode()).decode()
         self.plane.ask("PATCH", f"{BASE}/secrets/causeway-admin", {"data": {"token": token}})
-        before, old = self.secrets(), list(self.pods.values())
+        before, old, last = self.secrets(), list(self.pods.values()), self.pods["causeway-2"]
+        self.kubelet.stale = {"causeway-0"}
         self.helm("upgrade", "--reuse-values", '--set-json=config="[log]\\nformat = \\"json\\""')
+
+        # With the old address of the new pod, causeway-0 would have no majority when the next one stops.
+        self.until("causeway-2 is replaced", lambda: self.pods.get("causeway-2") not in (None, last))
+        self.until("the new pod answers", lambda: self.pods["causeway-2"].probe("livenessProbe"))
+        renewed_at = time.monotonic() + 15
+        self.until("DNS is stale", lambda: time.monotonic() > renewed_at)
+        assert not self.pods["causeway-2"].serves and all(self.pods[name].serves for name in THREE[:2])
+        self.kubelet.stale = set()
+        self.kubelet.publish_names()
 
         def is_replaced():
             replacing = [name for name in THREE if name not in self.pods or not self.pods[name].serves]
