@@ -1,6 +1,7 @@
 //! Servers of a company's network.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use super::{PASSWORD, Server, USER, program, text};
@@ -55,9 +56,12 @@ pub fn keycloak(realm: &serde_json::Value) -> Server {
     );
     fs::create_dir_all(server.path("data/import")).unwrap();
     fs::write(server.path("data/import/ops-realm.json"), realm.to_string()).unwrap();
+    // The script starts Java as a child, which would outlive it.
+    fs::write(server.path("java"), "#!/bin/sh\nexec setpriv --pdeathsig KILL java \"$@\"\n").unwrap();
+    fs::set_permissions(server.path("java"), fs::Permissions::from_mode(0o755)).unwrap();
     let script = |server: &Server| {
         let mut command = Command::new(server.path("bin/kc.sh"));
-        command.env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1");
+        command.env("JAVA", server.path("java")).env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1");
         command
     };
     finished(script(&server).args(["build", "--db=dev-file"]), "a JDK 17");
