@@ -71,7 +71,16 @@ impl Event {
     }
 
     fn member(&self, name: &str) -> Option<&str> {
-        self.members().rfind(|(known, _)| known == name).map(|(_, value)| value)
+        // An escape makes a name longer, so most are ruled out by their length or their first letter.
+        let is_named = |place: &Range<usize>| {
+            let may_be = |written: &&str| {
+                let first = written.as_bytes().get(1);
+                written.len() >= name.len() + 2
+                    && (name.is_empty() || first == name.as_bytes().first() || first == Some(&b'\\'))
+            };
+            self.text.get(place.clone()).filter(may_be).is_some_and(|written| plain(written) == name)
+        };
+        self.members.iter().rfind(|(known, _)| is_named(known)).and_then(|(_, value)| self.text.get(value.clone()))
     }
 
     #[must_use]

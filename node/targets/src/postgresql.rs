@@ -1,4 +1,4 @@
-//! PostgreSQL: one prepared statement for each event, and one transaction for each batch.
+//! PostgreSQL: one transaction for each batch, with a prepared statement for each event or for several.
 //!
 //! Nothing outlasts a transaction, not even the prepared statement: behind a pooler, the next one runs in another
 //! session of the server, where the same name may stand for another statement.
@@ -26,6 +26,9 @@ use crate::{Event, Outcome, Target, with_causes};
 
 const PORT: u16 = 5432;
 const MAXIMUM_DIMENSIONS: u8 = 6;
+/// Number of rows that a plain `INSERT` writes at once. A table has at most 1,600 columns, and a statement 65,535
+/// parameters.
+const JOINED_ROWS: usize = 16;
 
 struct Postgresql {
     server: Endpoint,
@@ -38,6 +41,8 @@ struct Session {
     client: Client,
     begin: String,
     sql: String,
+    /// The statement for [`JOINED_ROWS`] rows, if there is one.
+    joined_sql: Option<String>,
     _connection: sessions::Driver,
 }
 
@@ -60,7 +65,7 @@ impl Protocol for Postgresql {
     type Session = Session;
     type Item = Row;
 
-    const BATCH_SIZE: usize = 1_000;
+    const BATCH_SIZE: usize = 64 * JOINED_ROWS;
 
     fn place(&self) -> String {
         format!("postgresql://{}/{}", self.server.address, self.login.database)
@@ -95,13 +100,14 @@ impl Protocol for Postgresql {
         Ok(Session {
             client,
             begin,
-            sql: self.statement.sql(|index| format!("${}", index + 1)),
+            sql: self.statement.sql(marker),
+            joined_sql: self.statement.sql_for_rows(JOINED_ROWS, marker),
             _connection: connection,
         })
     }
 
     async fn test(&self, session: Session) -> Result<&'static str, Outcome> {
-        drop(session.begin().await?);
+        drop(session.begin(&session.sql).await?);
         let answer =
             session.client.simple_query("SHOW transaction_read_only; ROLLBACK").await.map_err(without_event)?;
         if answer
@@ -114,25 +120,43 @@ impl Protocol for Postgresql {
     }
 
     async fn send(&self, session: &mut Session, rows: &[Row]) -> Result<Vec<Outcome>, Outcome> {
+        let joined = rows.get(..rows.len() - rows.len() % JOINED_ROWS).filter(|joined| !joined.is_empty());
+        if let Some((joined, sql)) = joined.zip(session.joined_sql.as_ref()) {
+            match session.execute(sql, joined, JOINED_ROWS).await {
+                Ok(()) => return Ok(Outcome::Done("committed".into()).for_all(joined.len())),
+                Err(Failure { row: None, outcome }) if !matches!(outcome, Outcome::Never(_)) => return Err(outcome),
+                // Single statements find the row that is at fault.
+                Err(_) => {}
+            }
+        }
         sql::write(session, rows).await
+    }
+}
+
+fn marker(index: usize) -> String {
+    format!("${}", index + 1)
+}
+
+impl Database for Session {
+    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
+        self.execute(&self.sql, rows, 1).await
     }
 }
 
 impl Session {
     /// The statement has to be dropped before the transaction ends.
-    async fn begin(&self) -> Result<tokio_postgres::Statement, Outcome> {
+    async fn begin(&self, sql: &str) -> Result<tokio_postgres::Statement, Outcome> {
         self.client.batch_execute(&self.begin).await.map_err(without_event)?;
-        self.client.prepare(&self.sql).await.map_err(without_event)
+        self.client.prepare(sql).await.map_err(without_event)
     }
-}
 
-impl Database for Session {
-    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
+    /// One transaction, in which the statement takes so many rows at a time.
+    async fn execute(&self, sql: &str, rows: &[Row], at_once: usize) -> Result<(), Failure> {
         let failed = |row, error| Failure { row, outcome: judge(error) };
-        let statement = self.begin().await.map_err(|outcome| Failure { row: None, outcome })?;
-        let mut executions = Vec::with_capacity(rows.len());
-        for row in rows {
-            let values: Vec<Text<'_>> = row.iter().map(|value| Text(value.as_ref())).collect();
+        let statement = self.begin(sql).await.map_err(|outcome| Failure { row: None, outcome })?;
+        let mut executions = Vec::with_capacity(rows.len() / at_once);
+        for rows in rows.chunks(at_once) {
+            let values: Vec<Text<'_>> = rows.iter().flatten().map(|value| Text(value.as_ref())).collect();
             // The client sends a request when it is first polled. `unconstrained` keeps that in the order of the rows.
             executions.push(tokio::task::unconstrained(self.client.execute_raw(&statement, values)));
         }
@@ -142,7 +166,7 @@ impl Database for Session {
             None => self.client.batch_execute("COMMIT").await.map_err(|error| failed(None, error)),
             Some((number, error)) => {
                 self.client.batch_execute("ROLLBACK").await.map_err(|error| failed(None, error))?;
-                Err(failed(Some(number), error))
+                Err(failed(Some(number * at_once), error))
             }
         }
     }

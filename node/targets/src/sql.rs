@@ -139,6 +139,24 @@ impl Statement {
             + &self.end
     }
 
+    /// The statement for several rows at once, if that means the same: it is an `INSERT` of one row that has nothing
+    /// but parameters, and changes no other row.
+    #[cfg(feature = "postgresql")]
+    pub(crate) fn sql_for_rows(&self, rows: usize, marker: impl Fn(usize) -> String) -> Option<String> {
+        let words = |sql: &str| Vec::from_iter(sql.to_ascii_uppercase().split_whitespace()).join(" ");
+        let (first, between) = self.before.split_first()?;
+        let (head, tail) = (first.trim_end().strip_suffix('(')?, self.end.trim_start().strip_prefix(')')?);
+        let (begin, end) = (words(head), words(tail.trim_end().trim_end_matches(';')));
+        let is_plain = begin.starts_with("INSERT INTO ")
+            && (begin.ends_with(" VALUES") || begin.ends_with(")VALUES"))
+            && !begin.contains("SELECT")
+            && between.iter().all(|sql| sql.trim() == ",")
+            && (end.is_empty() || (end.starts_with("ON CONFLICT") && end.ends_with("DO NOTHING")));
+        let width = self.before.len();
+        let row = |row: usize| format!("({})", Vec::from_iter((row * width..).take(width).map(&marker)).join(","));
+        is_plain.then(|| format!("{head} {}{tail}", Vec::from_iter((0..rows).map(row)).join(",")))
+    }
+
     pub(crate) fn row(&self, event: &Event) -> Result<Row, String> {
         // Needed only for defaults, functions and joined texts.
         let texts = LazyCell::new(|| self.template.values(event).map_err(|error| error.to_string()));
@@ -260,6 +278,31 @@ mod tests {
             compile(r#"INSERT INTO `a'b` /* ' */ VALUES ("${v}", 'it\'s', '${none}')"#, Dialect::Mysql).unwrap();
         assert_eq!(sql, r"INSERT INTO `a'b` /* ' */ VALUES ( ? , 'it\'s', ? )");
         assert_eq!(row, [value("V"), None]);
+    }
+
+    #[test]
+    fn only_a_plain_insert_is_joined() {
+        let joined = |template: &str| {
+            let template = template.replace('X', "${$.id}");
+            let template = FieldSpecification { form: Some("TEMPLATE"), value: None, template: Some(&template) };
+            let statement = Statement::compile(Expression::compile(&template).unwrap(), Dialect::Postgresql).unwrap();
+            statement.sql_for_rows(2, |index| format!("${}", index + 1))
+        };
+        assert_eq!(
+            joined("insert into t(a, b) values( X, 'X' ) on conflict (a) do nothing;").unwrap(),
+            "insert into t(a, b) values ($1,$2),($3,$4) on conflict (a) do nothing;"
+        );
+        for other in [
+            "INSERT INTO t VALUES (X) ON CONFLICT (a) DO UPDATE SET b = 1",
+            "INSERT INTO t VALUES (X, (SELECT max(a) FROM t))",
+            "INSERT INTO t VALUES (X), (X)",
+            "INSERT INTO t VALUES (lower(X))",
+            "INSERT INTO t SELECT 1 UNION VALUES (X)",
+            "WITH d AS (DELETE FROM t) INSERT INTO t VALUES (X)",
+            "CALL p(X)",
+        ] {
+            assert_eq!(joined(other), None, "{other}");
+        }
     }
 
     #[test]

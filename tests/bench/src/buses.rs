@@ -58,9 +58,11 @@ pub(super) fn run(options: &Options) -> String {
         bytes: usize::try_from(bytes).unwrap(),
     };
     // The first round warms the servers up.
-    let round = |round| (stage.round(&format!("round-{round}"), events), stage.latency(&format!("latency-{round}")));
-    let (results, latencies): (Vec<_>, Vec<_>) =
-        (0..=rounds).map(round).collect::<Vec<_>>().into_iter().skip(1).unzip();
+    // Latency comes first: the servers go on writing to the disk for a while after a flood.
+    let latencies =
+        (0..=rounds).map(|round| stage.latency(&format!("latency-{round}"))).collect::<Vec<_>>().split_off(1);
+    let results =
+        (0..=rounds).map(|round| stage.round(&format!("round-{round}"), events)).collect::<Vec<_>>().split_off(1);
     let figure = |row: usize, of: fn(&Cost) -> f64| median(results.iter().map(|round| of(&round[row].1)));
     let mut table = Table::new(&["", "events/s", "CPU-seconds per million"]);
     for (row, (name, _)) in results[0].iter().enumerate() {
@@ -176,7 +178,13 @@ impl Stage {
                     self.event(number, &mut text);
                 }
                 text.push(']');
-                publisher.put(address, bus, &text).expect("the bus takes the events");
+                // A broker that shares two cores is sometimes busy. The pause counts against the rate.
+                let again = |error| {
+                    eprintln!("puts again after {error:?}");
+                    sleep(Duration::from_millis(500));
+                    publisher.put(address, bus, &text)
+                };
+                publisher.put(address, bus, &text).or_else(again).expect("the bus takes the events");
             }
         };
         scope(|scope| (0..PUBLISHERS).for_each(|_| drop(scope.spawn(publish))));

@@ -24,6 +24,11 @@ pub(crate) enum Value {
     Literal(String),
 }
 
+/// True for JSON without escapes, and without white space outside of its strings.
+fn is_compact(json: &str) -> bool {
+    !json.contains('\\') && json.split('"').step_by(2).all(|part| !part.bytes().any(|byte| byte.is_ascii_whitespace()))
+}
+
 impl Value {
     /// None for null, and for a missing value.
     pub(crate) fn at(event: &Event, path: &Path, as_bytes: bool) -> Result<Option<Self>, String> {
@@ -39,6 +44,7 @@ impl Value {
             b'n' => return None,
             b't' | b'f' => Self::Bool(json == "true"),
             b'"' => Self::Text(plain(json).into_owned()),
+            b'{' | b'[' if is_compact(json) => Self::Json(json.to_owned()),
             b'{' | b'[' => {
                 Self::Json(Json::parse(json).map_or_else(|_| json.to_owned(), |compact| compact.to_string()))
             }
@@ -94,6 +100,13 @@ impl Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn json_loses_only_its_white_space() {
+        for json in [r#"{"a b":[1.10,"c d"]}"#, r#"{"a b": [1.10,"c d"]}"#, r#"{"a\u0020b":[1.10,"c d"]}"#] {
+            assert_eq!(Value::of(json), Some(Value::Json(r#"{"a b":[1.10,"c d"]}"#.to_owned())));
+        }
+    }
 
     #[test]
     fn numbers_are_written_out_exactly() {

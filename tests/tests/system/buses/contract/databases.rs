@@ -136,6 +136,23 @@ fn odd_tables(row: &Row<'_>, database: &Mariadb) {
     assert_eq!(database.query("SELECT c0 FROM wide"), ["a"]);
 }
 
+/// Rows that share a statement keep their types and their order, and one of them fails alone.
+fn many_rows(row: &Row<'_>, database: &Postgresql) {
+    database.query("CREATE TABLE many (id int PRIMARY KEY, v int[], place serial)");
+    let members = Vec::from_iter(
+        (0..200).map(|id| if id == 70 { r#""data":"x""#.to_owned() } else { format!(r#""data":[{id}.0]"#) }),
+    );
+    let insert = statement("INSERT INTO many (id, v) VALUES (${$.id}, ${$.data}) ON CONFLICT DO NOTHING");
+    assert_eq!(row.deliver("many", &insert, &Vec::from_iter(members.iter().map(String::as_str))), 1);
+    let expected = Vec::from_iter((0..200).filter(|id| *id != 70).map(|id| format!("{id}\t{{{id}}}")));
+    assert_eq!(database.query("SELECT id, v FROM many ORDER BY place"), expected);
+    assert_eq!(
+        database.query("SELECT count(DISTINCT (xmin::text, cmin::text)) < 150 FROM many"),
+        ["t"],
+        "none is joined"
+    );
+}
+
 /// Two targets and another client share one session of the server.
 fn pooler(row: &Row<'_>, database: &Postgresql) -> Cell {
     let (pooler, tables) = (database.pooler(), ["payments", "refunds"]);
@@ -181,6 +198,7 @@ impl System for Postgresql {
     fn set(&mut self, row: &mut Row<'_>, case: Case, is_on: bool) -> Cell {
         match case {
             Case::Values => {
+                many_rows(row, self);
                 return expect_values(row, OF_POSTGRESQL, |statement| {
                     self.query(&format!("SET timezone = 'UTC'; {statement}"))
                 });
