@@ -243,8 +243,8 @@ pub(crate) fn judge(state: &str, why: String) -> Outcome {
     }
 }
 
-#[cfg(test)]
 #[cfg(all(feature = "mysql", feature = "postgresql"))]
+#[cfg(test)]
 mod tests {
     use causeway_rules::transform::FieldSpecification;
 
