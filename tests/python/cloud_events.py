@@ -24,9 +24,11 @@ received: Queue[CloudEvent] = Queue()
 
 class Receiver(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
-        received.put(from_http(dict(self.headers), self.rfile.read(int(self.headers["content-length"]))))
+        event = from_http(dict(self.headers), self.rfile.read(int(self.headers["content-length"])))
+        # The program ends with the last event, so that one is answered first.
         self.send_response(204)
         self.end_headers()
+        received.put(event)
 
 
 def main(address: str, token: str, port: str) -> None:

@@ -30,6 +30,8 @@ pub(crate) fn sdk(shop: &mut Shop) {
         "cloud_events.py",
         &[shop.node.address(), shop.node.token(), &port],
     );
+    // The next server gets the same port.
+    shop.shell("causeway rule delete sdk/all");
 }
 
 pub(crate) fn odd_events(shop: &mut Shop) {
