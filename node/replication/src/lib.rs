@@ -35,6 +35,7 @@ mod lease_tests;
 pub mod memory;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory_sink;
+pub mod message_kinds;
 pub mod message_types;
 pub mod namespace;
 pub mod pipeline;

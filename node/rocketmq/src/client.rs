@@ -45,6 +45,7 @@ mod delayed;
 pub(crate) mod dispatch;
 pub(crate) mod following;
 pub(crate) mod group;
+pub(crate) mod held_back;
 mod identity;
 pub(crate) mod index;
 mod inventory;
@@ -85,6 +86,7 @@ pub(crate) struct Inner {
     further_pages: Semaphore,
     dispatch_requests: ByBroker<SharedRequest<Result<Option<Dispatched>, Error>>>,
     limit_requests: ByBroker<SharedRequest<Result<Option<BrokerLimits>, Error>>>,
+    held_back: ByBroker<held_back::Kept>,
     new_topics: ByBroker<NewTopics>,
     pub(crate) clocks: BrokerClocks,
     pub(crate) proxied: ProxiedConsumers,
@@ -132,6 +134,7 @@ impl Client {
             further_pages: Semaphore::new(pull::backlog::PAGES_IN_FLIGHT),
             dispatch_requests: ByBroker::default(),
             limit_requests: ByBroker::default(),
+            held_back: ByBroker::default(),
             new_topics: ByBroker::default(),
             clocks,
             proxied: ProxiedConsumers::default(),

@@ -45,6 +45,7 @@ pub use client::connected::{Connected, ConnectedGroup};
 pub use client::dispatch::Dispatched;
 pub use client::following::{Recall, Recalls};
 pub use client::group::{CommittedOffset, ConsumedQueue, GroupUse};
+pub use client::held_back::HeldBack;
 pub use client::index::UNIQUE_KEY;
 pub use client::kind::ServerKind;
 pub use client::offset_table::{OffsetChanges, OffsetTable};

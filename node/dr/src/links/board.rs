@@ -8,6 +8,7 @@ use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
 use crate::links::census::Censuses;
+use crate::links::drift::traffic::Traffic;
 use crate::links::drift::{Scope, Setting};
 
 /// Result for the topics of one link.
@@ -38,6 +39,7 @@ pub type KnownDrift = BTreeMap<Setting, Timestamp>;
 #[derive(Debug, Default)]
 pub struct LinkBoard {
     pub(crate) clients: Censuses,
+    pub(crate) traffic: Traffic,
     findings: Mutex<BTreeMap<LinkId, Findings>>,
     groups: Mutex<BTreeMap<LinkId, GroupRemarks>>,
     drifts: Mutex<BTreeMap<LinkId, KnownDrift>>,
@@ -126,6 +128,7 @@ impl LinkBoard {
         self.compared.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.rule_obstacles.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.clients.keep_current(view);
+        self.traffic.keep_current(view);
         for known in [&self.drifts, &self.access] {
             known.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         }

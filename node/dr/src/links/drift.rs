@@ -18,6 +18,7 @@ pub mod own_groups;
 pub mod policies;
 pub mod resources;
 pub mod topics;
+pub(crate) mod traffic;
 pub mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -188,7 +189,7 @@ pub async fn look(
     let (primary, standby) = (&link.primary, link.standby());
     let looked = timeout(CHECK_TIMEOUT, async {
         let ends = Ends::connect(instances, (primary, standby)).await?;
-        let mut look = compare(&ends, view, link).await?;
+        let mut look = compare(&ends, view, link, board).await?;
         if scope == Scope::SettingsAndUsers {
             let (differences, there) = access::compare(&ends, link).await?;
             look.differences.extend(differences);
@@ -223,7 +224,7 @@ fn cut(differences: &mut Vec<Difference>, most: usize) -> bool {
     has_more
 }
 
-async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, RequestError> {
+async fn compare(ends: &Ends, view: &State, link: &Link, board: &LinkBoard) -> Result<DriftReport, RequestError> {
     let (primary, standby) = (&link.primary, link.standby());
     let streams: Vec<_> = view.selected_streams_from(link, primary).collect();
     let partitions = || streams.iter().flat_map(|stream| view.partitions_of(stream.id));
@@ -278,6 +279,8 @@ async fn compare(ends: &Ends, view: &State, link: &Link) -> Result<DriftReport, 
     let brokers_here = broker_settings(&ends.source, &here).await.map_err(unreported(primary))?;
     let brokers_there = broker_settings(&ends.target, &there).await.map_err(unreported(standby))?;
     differences.extend(brokers::differences(&brokers_here, &brokers_there));
+    let read = traffic::Read { primary: &here, standby: &there, standby_brokers: &brokers_there };
+    differences.extend(board.traffic.differences(ends, view, link, read).await);
     let mut tables = GroupTables::new();
     if !link.spec.groups.include.is_empty() {
         let present = group_tables((&ends.source, primary), &ends.source_names, &ends.source_brokers).await?;

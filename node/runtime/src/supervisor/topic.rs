@@ -6,6 +6,9 @@
 //! queue count may differ from the source's. A target topic that disappeared after copies were written to it is not
 //! created again: only an operator knows whether it was deleted on purpose.
 //!
+//! A topic of 4.x has no type. Its copy is `MIXED`, which also takes kinds of messages that come later. If the target
+//! refuses that, the copy gets the type of the messages that a sample shows.
+//!
 //! Topics of a link take copies whatever their permission. New topics on the standby instance are closed to producers,
 //! so that nobody writes messages there by mistake that the primary lacks.
 //!
@@ -18,11 +21,14 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::topic::{Endpoint, QueueId};
+use causeway_replication::message_kinds::MIXED;
 use causeway_replication::message_types::{MESSAGE_TYPE, is_by_priority};
 use causeway_replication::queue_mapping::queues_per_master;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{BrokerTopic, Class, Client, Permission, Queue, Route, TopicSettings};
+
+use crate::supervisor::topic_traffic::{lacks_types, only_type};
 
 /// Pauses between queries for the route of a new topic. Brokers register at once, but with each name server separately.
 const ROUTE_PAUSES: [Duration; 6] = [
@@ -202,7 +208,12 @@ async fn make(
     let masters = brokers.iter().filter(|broker| broker.master.is_some()).count();
     let mut settings = settings_like(&known, queues_of_copy(&known, source_queues, masters));
     settings.permission = settings.permission.writable(role != TopicRole::Standby);
-    create(client, end, settings).await?;
+    match source_client.zip(known.first()) {
+        Some((source, topic)) if settings.attributes.is_empty() && lacks_types(source, &topic.broker).await => {
+            create_typed(client, end, settings, only_type(source, source_end)).await?;
+        }
+        _ => create(client, end, settings).await?,
+    }
     for pause in ROUTE_PAUSES {
         match client.refresh_route(&end.topic).await {
             // Masters register separately, and the first successful check decides which queues a stream uses.
@@ -218,25 +229,49 @@ fn masters_of(route: &Route) -> usize {
     route.write_queues().iter().map(|queue| &queue.broker).collect::<BTreeSet<_>>().len()
 }
 
+/// Creates the copy of a topic that has no type. Brokers of 4.x ignore the attribute.
+async fn create_typed(
+    client: &Client,
+    end: &Endpoint,
+    settings: TopicSettings,
+    sampled: impl Future<Output = Option<&'static str>>,
+) -> Result<(), RequestError> {
+    let typed = |value: Option<&str>| TopicSettings {
+        attributes: value.map(|value| (MESSAGE_TYPE.to_owned(), value.to_owned())).into_iter().collect(),
+        ..settings.clone()
+    };
+    let mixed = typed(Some(MIXED));
+    match client.create_topic(&end.topic, &mixed).await {
+        Err(error) if refuses_attributes(&error) => create(client, end, typed(sampled.await)).await,
+        made => reported(end, &mixed, made),
+    }
+}
+
+fn reported(
+    end: &Endpoint,
+    settings: &TopicSettings,
+    made: Result<(), causeway_rocketmq::Error>,
+) -> Result<(), RequestError> {
+    if let Err(error) = made {
+        let RequestError { code, why } = RequestError::of(end, &error);
+        let why = format!("topic {} cannot be made at the target: {why}", end.topic);
+        return Err(RequestError { code, why });
+    }
+    let (queues, attributes) = (settings.write_queues, &settings.attributes);
+    tracing::info!(instance = %end.instance, topic = %end.topic, queues, ?attributes, "target topic made");
+    Ok(())
+}
+
 async fn create(client: &Client, end: &Endpoint, mut settings: TopicSettings) -> Result<(), RequestError> {
     let mut attempts = attribute_attempts(&settings.attributes).into_iter().peekable();
     while let Some(attributes) = attempts.next() {
         settings.attributes = attributes;
         match client.create_topic(&end.topic, &settings).await {
-            Ok(()) => {
-                let (queues, attributes) = (settings.write_queues, &settings.attributes);
-                tracing::info!(instance = %end.instance, topic = %end.topic, queues, ?attributes, "target topic made");
-                return Ok(());
-            }
             Err(error) if attempts.peek().is_some() && refuses_attributes(&error) => {
                 let attributes = &settings.attributes;
                 tracing::warn!(instance = %end.instance, topic = %end.topic, ?attributes, %error, "attributes refused, fewer are tried");
             }
-            Err(error) => {
-                let RequestError { code, why } = RequestError::of(end, &error);
-                let why = format!("topic {} cannot be made at the target: {why}", end.topic);
-                return Err(RequestError { code, why });
-            }
+            made => return reported(end, &settings, made),
         }
     }
     Ok(())

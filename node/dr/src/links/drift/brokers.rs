@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use causeway_api::drift::Kind;
+use causeway_replication::message_kinds::ALLOWS_MIXED;
 use causeway_rocketmq::BrokerSettings;
 
 use crate::links::drift::{Difference, Remedy, Setting};
@@ -43,14 +44,20 @@ const SETTINGS: [(&str, Needs, &str); 18] = [
     ("authenticationEnabled", Needs::Not("true"), "applications without a user there are refused"),
 ];
 
+/// Switches of access control 1.0 and 2.0.
+const ACCESS: [&str; 2] = ["aclEnable", "authenticationEnabled"];
+
 /// Names of the settings to read.
-pub(super) fn names() -> [&'static str; SETTINGS.len()] {
-    SETTINGS.map(|(name, ..)| name)
+pub(super) fn names() -> Vec<&'static str> {
+    SETTINGS.into_iter().map(|(name, ..)| name).chain([ALLOWS_MIXED]).collect()
 }
 
 /// Settings in which a broker of the standby offers less than every broker of the primary. They concern all topics.
 pub(super) fn differences(primary: &[BrokerSettings], standby: &[BrokerSettings]) -> Vec<Difference> {
-    let found = SETTINGS.into_iter().filter_map(|(name, needs, why)| {
+    // Applications that sign at the primary can do so with either version of access control.
+    let checks = |broker: &BrokerSettings| ACCESS.iter().any(|name| broker.get(name).is_some_and(|is| is == "true"));
+    let compared = SETTINGS.into_iter().filter(|(name, ..)| !(ACCESS.contains(name) && primary.iter().any(checks)));
+    let found = compared.filter_map(|(name, needs, why)| {
         let here: BTreeSet<Option<&str>> = primary.iter().map(|broker| broker.get(name).map(String::as_str)).collect();
         let there = standby.iter().map(|broker| broker.get(name).map(String::as_str));
         let worse: BTreeSet<_> = there.filter(|there| here.iter().all(|here| needs.lacks(*here, *there))).collect();
