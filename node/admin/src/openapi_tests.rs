@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use causeway_api::acl_file::AlignRequest;
 use causeway_api::address::AddressProbe;
 use causeway_api::audit::AuditRecord;
 use causeway_api::bus::{AllowList, BusHistoryPoint, Decide, ObjectView, PutBus, ReaderStatus, TargetTest, TestTarget};
@@ -287,7 +288,9 @@ fn links(book: &mut Book) {
     let (query, answers) = (book.query::<DriftQuery>(), answers!(book, Drift));
     book.add("GET /v1/links/NAME/drift", query, 200, answers);
     let (query, answers) = (book.query::<AlignQuery>(), answers!(book, Alignment));
-    book.add("POST /v1/links/NAME:align", query, 200, answers);
+    let parts = Parts { body: Some(book.of::<AlignRequest>()), ..query };
+    book.add("POST /v1/links/NAME:align", parts, 200, answers);
+    book.paths.get_mut("/v1/links/{name}:align").unwrap()["post"]["requestBody"]["required"] = json!(false);
     let answers = answers!(book, Divergence);
     book.add("GET /v1/links/NAME/divergence", Parts::default(), 200, answers);
     let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, ChangePlan));

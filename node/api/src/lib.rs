@@ -13,6 +13,7 @@
 #![warn(missing_docs)]
 
 pub mod about;
+pub mod acl_file;
 pub mod address;
 pub mod audit;
 pub mod bus;

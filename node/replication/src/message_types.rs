@@ -93,7 +93,7 @@ pub const TYPES: &[TypeEntry] = &[
         Support::Copied,
         Support::Limited("as a source only, because copies are no transactions"),
     ),
-    entry(Mark::Attribute(MESSAGE_TYPE, "MIXED"), "5.2", Support::Copied, Support::Copied),
+    entry(Mark::Attribute(MESSAGE_TYPE, "MIXED"), "5.1.4", Support::Copied, Support::Copied),
     entry(
         Mark::Attribute(MESSAGE_TYPE, BY_PRIORITY),
         "5.4",

@@ -36,6 +36,7 @@ use crate::wire::frame::{Fields, Frame, Serialization};
 use crate::wire::json;
 
 pub(crate) mod access;
+pub(crate) mod accounts;
 mod batches;
 pub(crate) mod broker;
 pub(crate) mod clock;

@@ -43,12 +43,15 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
         }
-        LinkCommand::Drift { name, with_users, without_tls } => {
-            link_drift::show(session, &name, with_users, without_tls)
+        LinkCommand::Drift { name, with_users, without_tls, acl_file } => {
+            link_drift::show(session, &name, &link_drift::Users { with_users, without_tls, acl_file })
         }
-        LinkCommand::SyncSettings { name, with_users, without_tls, change } => {
-            link_drift::sync_settings(session, &name, (with_users, without_tls), change.dry_run)
-        }
+        LinkCommand::SyncSettings { name, with_users, without_tls, acl_file, change } => link_drift::sync_settings(
+            session,
+            &name,
+            &link_drift::Users { with_users, without_tls, acl_file },
+            change.dry_run,
+        ),
         LinkCommand::Switchover { name, to, route_seconds, fence_users, no_wait, change } => {
             let (to, users) = (segment(&to), segment(&fence_users));
             let wait = route_seconds.map(|seconds| format!("&route_seconds={seconds}")).unwrap_or_default();

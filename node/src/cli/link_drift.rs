@@ -1,8 +1,11 @@
 //! `causeway link drift` and `sync-settings`: settings that differ between the primary and the standby.
 
+use std::path::PathBuf;
+
+use causeway_api::acl_file::AlignRequest;
 use causeway_api::drift::{AlignResult, AlignedDifference, Alignment, DifferenceView, Drift};
 use causeway_core::format::time;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cli::Session;
 use crate::cli::args::Format;
@@ -12,14 +15,41 @@ use crate::cli::language::own;
 use crate::cli::link::path;
 use crate::cli::stream_text::word;
 use crate::cli::table::{Cell, Column, Table, Tone};
+use crate::cli::yaml::acl_file;
+
+/// Options for the users of access control.
+pub struct Users {
+    pub with_users: bool,
+    pub without_tls: bool,
+    pub acl_file: Vec<PathBuf>,
+}
+
+fn align(session: &Session, name: &str, users: &Users, dry_run: bool) -> Result<Value, Failure> {
+    let body = acl_file::read(&users.acl_file)?.map(|file| AlignRequest { acl_file: Some(file) });
+    let query = format!("?dry_run={dry_run}&with_users={}{}", users.with_users, clear_text(users.without_tls));
+    session.api.post(&format!("{}:align{query}", path(name)), body.as_ref())
+}
+
+fn drift(session: &Session, name: &str, users: &Users) -> Result<Value, Failure> {
+    if users.acl_file.is_empty() {
+        let query =
+            if users.with_users { format!("?with_users=true{}", clear_text(users.without_tls)) } else { String::new() };
+        return session.api.get_within(&format!("{}/drift{query}", path(name)), WORK_TIMEOUT);
+    }
+    // A file needs a request with a body. It also lets its sender test passwords, which is for administrators.
+    let Alignment { standby, differences, has_more, .. } = session.api.read(&align(session, name, users, true)?)?;
+    let primary = session.api.read(session.api.get(&path(name))?.get("primary").unwrap_or(&Value::Null))?;
+    let differences = differences.into_iter().map(|aligned| aligned.difference).collect();
+    Ok(json!(Drift { primary, standby, differences, has_more }))
+}
 
 /// Shows the differences.
 ///
 /// # Errors
 /// [`Failure`].
-pub fn show(session: &mut Session, name: &str, with_users: bool, without_tls: bool) -> Result<Exit, Failure> {
-    let query = if with_users { format!("?with_users=true{}", clear_text(without_tls)) } else { String::new() };
-    let answer = session.api.get_within(&format!("{}/drift{query}", path(name)), WORK_TIMEOUT)?;
+pub fn show(session: &mut Session, name: &str, users: &Users) -> Result<Exit, Failure> {
+    let Users { with_users, without_tls, .. } = *users;
+    let answer = drift(session, name, users)?;
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(Exit::Done);
@@ -39,7 +69,8 @@ pub fn show(session: &mut Session, name: &str, with_users: bool, without_tls: bo
     session.screen.table(&table);
     say_if_more(session, has_more);
     if can_align {
-        let users = if with_users { " --with-users" } else { "" };
+        let files = users.acl_file.iter().map(|file| format!(" --acl-file {}", file.display()));
+        let users: String = with_users.then(|| " --with-users".to_owned()).into_iter().chain(files).collect();
         let clear = if without_tls { " --without-tls" } else { "" };
         session
             .screen
@@ -52,14 +83,8 @@ pub fn show(session: &mut Session, name: &str, with_users: bool, without_tls: bo
 ///
 /// # Errors
 /// [`Failure`].
-pub fn sync_settings(
-    session: &mut Session,
-    name: &str,
-    (with_users, without_tls): (bool, bool),
-    dry_run: bool,
-) -> Result<Exit, Failure> {
-    let query = format!("?dry_run={dry_run}&with_users={with_users}{}", clear_text(without_tls));
-    let answer = session.api.post(&format!("{}:align{query}", path(name)), None::<&Value>)?;
+pub fn sync_settings(session: &mut Session, name: &str, users: &Users, dry_run: bool) -> Result<Exit, Failure> {
+    let answer = align(session, name, users, dry_run)?;
     if session.format == Format::Json {
         session.screen.json(&answer);
         return Ok(Exit::Done);

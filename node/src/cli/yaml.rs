@@ -6,6 +6,7 @@
 //!
 //! Reading order: `tree` (syntax), `read` (types), `write`.
 
+pub(super) mod acl_file;
 mod read;
 #[cfg(test)]
 mod tests;

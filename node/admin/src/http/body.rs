@@ -64,7 +64,7 @@ pub(crate) async fn read_decoded(
     }
 }
 
-fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     if bytes.is_empty() {
         return Err(invalid(None, "the body is empty; send JSON"));
     }

@@ -1,24 +1,28 @@
 //! `/v1/links/NAME/drift` and `/v1/links/NAME:align`: settings of the standby that differ from the primary.
 
-use actix_web::web::{Data, Path};
+use std::sync::Arc;
+
+use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
+use causeway_api::acl_file::{AclFile, AlignRequest, name_and_right};
 use causeway_api::drift::{AlignQuery, AlignResult, AlignedDifference, Alignment, DifferenceView, Drift, DriftQuery};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::state::State;
 use causeway_core::user::Role;
+use causeway_dr::links::drift::accounts::from_file;
 use causeway_dr::links::drift::align::in_use;
 use causeway_dr::links::drift::clear_text::exposed;
 use causeway_dr::links::drift::own_groups::keep_own_groups;
-use causeway_dr::links::drift::{Difference, DriftReport, Remedy, Scope, look};
+use causeway_dr::links::drift::{Difference, DriftReport, Remedy, Scope, look_with};
 use causeway_dr::links::groups::Ends;
 use causeway_dr::settings_sync::alignment::Compared;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 
-use crate::http::answer::{Answer, Error, check_version, json};
-use crate::http::body::read_query;
+use crate::http::answer::{Answer, Error, RequestFault, check_version, json};
+use crate::http::body::{MAXIMUM_BODY_BYTES, parse_json, read_bytes, read_query};
 use crate::http::identity::Identity;
 use crate::http::permission::expect_whole;
 use crate::http::routing;
@@ -41,7 +45,7 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
     let scope = allowed(&who, with_users, Role::Operator)?;
     let _permit = site.probe_permit()?;
     expect_protected(&site.context, &view, link, scope, without_tls).await?;
-    let (_, look) = looked(&site.context, &who, &view, link, scope).await?;
+    let (_, look) = looked(&site.context, &who, &view, link, scope, None).await?;
     let differences = shown(&site.context, link, &look).into_iter().map(|(_, shown)| shown).collect();
     let (primary, standby) = (link.primary.clone(), link.standby().clone());
     Ok(json(&Drift { primary, standby, differences, has_more: look.has_more }))
@@ -83,9 +87,12 @@ async fn looked(
     view: &State,
     link: &Link,
     scope: Scope,
+    file: Option<AclFile>,
 ) -> Result<(Ends, DriftReport), RequestError> {
+    let file = file.map(from_file).map(Arc::new);
     // Streams that the user does not see can name groups as well.
-    let (ends, mut found) = look(&context.instances, &context.cluster.view(), link, scope, &context.links).await?;
+    let (ends, mut found) =
+        look_with(&context.instances, &context.cluster.view(), link, scope, file, &context.links).await?;
     if who.is_limited_to_topics() {
         keep_own_groups(&ends, view, link, &mut found).await?;
     }
@@ -99,8 +106,32 @@ fn shown<'a>(context: &AdminContext, link: &Link, look: &'a DriftReport) -> Vec<
     look.differences.iter().map(|found| (found, difference_view(found, since(found)))).collect()
 }
 
-async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+/// Users in the body of a request, if it has any.
+fn acl_file(body: &[u8], with_users: bool) -> Result<Option<AclFile>, Error> {
+    let request: Option<AlignRequest> = if body.trim_ascii().is_empty() { None } else { parse_json(body)? };
+    let Some(file) = request.and_then(|request| request.acl_file) else { return Ok(None) };
+    let fault = |field, message: &str| RequestFault {
+        code: ErrorCode::InvalidRequest,
+        field: Some(field),
+        message: message.to_owned(),
+    };
+    let mut faults = Vec::from_iter((!with_users).then(|| fault("acl_file".to_owned(), "it needs with_users=true")));
+    for (name, account) in &file.accounts {
+        let field = || format!("acl_file.accounts.{name}");
+        if name.trim().is_empty() || account.secret_key.expose().trim().is_empty() {
+            faults.push(fault(field(), "the access key or the secret is empty"));
+        }
+        // Without a right that denies, the default would apply.
+        if account.topic_perms.iter().chain(&account.group_perms).any(|text| name_and_right(text).is_none()) {
+            faults.push(fault(field(), "each right needs the form orders=PUB|SUB"));
+        }
+    }
+    if faults.is_empty() { Ok(Some(file)) } else { Err(Error::Invalid(faults)) }
+}
+
+async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>, body: Payload) -> Answer {
     let AlignQuery { dry_run, with_users, without_tls } = read_query(&request)?;
+    let file = acl_file(&read_bytes(&request, body, MAXIMUM_BODY_BYTES).await?, with_users)?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
     let scope = allowed(&who, with_users, Role::Admin)?;
@@ -112,7 +143,7 @@ async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: 
     }
     let _permit = site.probe_permit()?;
     expect_protected(&site.context, &view, link, scope, without_tls).await?;
-    let (ends, before) = looked(&site.context, &who, &view, link, scope).await?;
+    let (ends, before) = looked(&site.context, &who, &view, link, scope, file).await?;
     let shown = shown(&site.context, link, &before);
     let mut left = in_use(&ends, &before, link).await;
     if !dry_run {
@@ -160,6 +191,17 @@ mod tests {
 
     use crate::server::router_tests::{Ask, run};
     use crate::tests::{Fixture, name};
+
+    #[test]
+    fn faulty_users_are_refused_without_their_secrets() {
+        let refusal = |account, with_users| {
+            let body = json!({ "acl_file": { "accounts": { "shop": account } } }).to_string();
+            format!("{:?}", super::acl_file(body.as_bytes(), with_users).unwrap_err())
+        };
+        assert!(!refusal(json!({ "secret_key": 12_345_678 }), true).contains("12345678"));
+        let all = refusal(json!({ "secret_key": "", "topic_perms": ["salaries:DENY"] }), false);
+        assert!(["with_users", "is empty", "needs the form"].iter().all(|part| all.contains(part)), "{all}");
+    }
 
     #[actix_web::test]
     async fn nothing_is_aligned_while_producers_move() {

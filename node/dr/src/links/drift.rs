@@ -4,11 +4,12 @@
 //! count: topics that are closed to producers, and more queues than needed. [`topics`] and [`groups`] compare settings
 //! and are pure; [`align`] applies the changes that cannot do harm. [`access`] does the same for users and their rights
 //! ([`users`], [`policies`], [`resources`]), only on request; [`clear_text`] checks first that their passwords cannot
-//! be read in transit.
+//! be read in transit. For a primary of 4.x, [`accounts`] translates its users, and `traffic` finds the types of topics.
 //!
 //! Every node checks periodically and records on the [`LinkBoard`] since when a setting differs.
 
 pub mod access;
+pub mod accounts;
 pub mod align;
 mod brokers;
 pub mod clear_text;
@@ -35,9 +36,9 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::{RequestError, code_of};
-use causeway_rocketmq::{BrokerSettings, Client, TopicTable};
+use causeway_rocketmq::{Accounts, BrokerSettings, Client, TopicTable};
 use causeway_runtime::connections::ClientPool;
-use causeway_runtime::group_names::GroupNames;
+use causeway_runtime::group_names::{GroupNames, is_kept};
 use causeway_runtime::proposer::Proposer;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
@@ -137,6 +138,9 @@ pub struct DriftReport {
     groups: GroupTables,
     /// Users and their rights at the standby, by broker. Empty unless requested.
     access: BTreeMap<Arc<str>, AccessTable>,
+    members: accounts::Members,
+    /// Users of the primary, if the caller gave them.
+    pub file: Option<Arc<Accounts>>,
 }
 
 /// Extent of a comparison.
@@ -186,14 +190,30 @@ pub async fn look(
     scope: Scope,
     board: &LinkBoard,
 ) -> Result<(Ends, DriftReport), RequestError> {
+    look_with(instances, view, link, scope, None, board).await
+}
+
+/// Like [`look`]. `file` has the users of a primary with access control 1.0.
+///
+/// # Errors
+/// [`RequestError`] if an instance does not return its settings.
+pub async fn look_with(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    link: &Link,
+    scope: Scope,
+    file: Option<Arc<Accounts>>,
+    board: &LinkBoard,
+) -> Result<(Ends, DriftReport), RequestError> {
     let (primary, standby) = (&link.primary, link.standby());
     let looked = timeout(CHECK_TIMEOUT, async {
         let ends = Ends::connect(instances, (primary, standby)).await?;
         let mut look = compare(&ends, view, link, board).await?;
         if scope == Scope::SettingsAndUsers {
-            let (differences, there) = access::compare(&ends, link).await?;
+            let (differences, there) = access::compare(&ends, link, &look.members, file.as_deref()).await?;
             look.differences.extend(differences);
             look.access = there;
+            look.file = file;
         }
         look.differences.sort_by(|one, other| one.setting.cmp(&other.setting));
         look.has_more = cut(&mut look.differences, MOST_DIFFERENCES);
@@ -282,13 +302,17 @@ async fn compare(ends: &Ends, view: &State, link: &Link, board: &LinkBoard) -> R
     let read = traffic::Read { primary: &here, standby: &there, standby_brokers: &brokers_there };
     differences.extend(board.traffic.differences(ends, view, link, read).await);
     let mut tables = GroupTables::new();
+    let mut members = accounts::Members::default();
+    members.topics.extend(names(true).into_iter().map(str::to_owned));
     if !link.spec.groups.include.is_empty() {
         let present = group_tables((&ends.source, primary), &ends.source_names, &ends.source_brokers).await?;
+        let kept = present.values().flat_map(BTreeMap::keys).filter(|group| is_kept(link, group));
+        members.groups.extend(kept.map(|group| ends.source_names.full(group)));
         let brokers: Vec<Arc<str>> = there.keys().cloned().collect();
         tables = group_tables((&ends.target, standby), &ends.target_names, &brokers).await?;
         differences.extend(group_selection::differences(ends, view, link, &present, &tables).await?);
     }
-    Ok(DriftReport { differences, topics: there, groups: tables, ..DriftReport::default() })
+    Ok(DriftReport { differences, topics: there, groups: tables, members, ..DriftReport::default() })
 }
 
 /// Settings of the brokers that have topics of the link, and tell.

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::context::{Committer, Context};
 use crate::links::drift::align::{Left, set_writable, write};
-use crate::links::drift::{Difference, DriftReport, Remedy, Scope, look};
+use crate::links::drift::{Difference, DriftReport, Remedy, Scope, look_with};
 use crate::links::groups::Ends;
 
 /// Time within which changes are started. The rest is reported and can be requested again.
@@ -72,7 +72,9 @@ impl Compared<'_> {
             })?;
         }
         noted?;
-        let after = look(&context.instances, &context.cluster.view(), link, scope, &context.links).await;
+        let after =
+            look_with(&context.instances, &context.cluster.view(), link, scope, before.file.clone(), &context.links)
+                .await;
         for found in due {
             let why = match &after {
                 Ok((_, after)) => {

@@ -74,12 +74,15 @@ pub enum LinkCommand {
     Drift {
         /// The link
         name: String,
-        /// Compare users of access control (RocketMQ's ACL 2.0) and what they may do as well
+        /// Compare users of access control and what they may do as well
         #[arg(long)]
         with_users: bool,
         /// Also where an instance has no TLS: the passwords of all its users cross the network in clear text
         #[arg(long, requires = "with_users")]
         without_tls: bool,
+        /// Take the primary's users from this plain_acl.yml (ACL 1.0), for brokers that do not tell them; repeatable
+        #[arg(long, requires = "with_users", value_name = "FILE")]
+        acl_file: Vec<std::path::PathBuf>,
     },
     /// Give the standby the settings that it lacks, as far as that hurts nobody
     #[command(alias = "align")]
@@ -92,6 +95,9 @@ pub enum LinkCommand {
         /// Also where an instance has no TLS: the passwords of all its users cross the network in clear text
         #[arg(long, requires = "with_users")]
         without_tls: bool,
+        /// Take the primary's users from this plain_acl.yml (ACL 1.0), for brokers that do not tell them; repeatable
+        #[arg(long, requires = "with_users", value_name = "FILE")]
+        acl_file: Vec<std::path::PathBuf>,
         /// Options of every change.
         #[command(flatten)]
         change: Change,

@@ -1,8 +1,9 @@
 //! Times at brokers of 4.9: delayed messages that none of them lists, the time of a batch, and a clock that is not that
-//! of the node.
+//! of the node. Also the types that copies of their topics get.
 
 use causeway_core::format::time;
 use causeway_core::ids::Timestamp;
+use causeway_rocketmq::{Client, ClientSettings};
 use causeway_tests::brokers::Version;
 use causeway_tests::checker::dump::Message;
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
@@ -13,8 +14,9 @@ use causeway_tests::scenario::Topic;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use causeway_tests::{machine, steps};
 use serde_json::Value;
+use tokio::runtime::Runtime;
 
-use super::link;
+use super::{check, link, wait};
 
 /// Single messages before and after the batch, and those of the batch.
 const BATCHES: [(u64, u64, usize); 3] = [(0, 10, 1), (10, 40, 40), (50, 10, 1)];
@@ -34,6 +36,7 @@ fn brokers_of_4_9_find_times_and_count_delayed_messages() {
             ("a start with milliseconds", start_with_milliseconds),
             ("new queues while the clocks differ", copy_new_queues_with_another_clock),
             ("delayed messages in readiness", count_delayed_messages),
+            ("types of topics", give_topics_their_types),
         ],
     );
 }
@@ -101,4 +104,57 @@ fn count_delayed_messages(fixture: &mut Fixture) {
     let ready = fixture.node.command(&["link", "readiness", "dr"]);
     let ready = String::from_utf8_lossy(&ready.stdout).into_owned();
     assert!(ready.contains("10 messages that are not due yet would be lost with source"), "{ready}");
+}
+
+/// The target refuses `MIXED` at first, as brokers do by default.
+fn give_topics_their_types(fixture: &mut Fixture) {
+    let send = |topic: &str, properties: &[(&str, &str)]| {
+        let mut sent = messages(0..2);
+        for message in &mut sent {
+            message.properties.extend(properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+        }
+        java::send(&fixture.source.access(), topic, &sent);
+    };
+    let (waiting, keyed) = ([("DELAY", "18")], [("__SHARDINGKEY", "k")]);
+    let topics: [(&str, &[_]); 5] = [
+        ("t-due", &[("DELAY", "1")]),
+        ("t-half", &[("TRAN_MSG", "true"), ("PGROUP", "nobody")]),
+        ("t-keyed", &keyed),
+        ("t-plain", &[]),
+        ("t-waiting", &waiting),
+    ];
+    for (topic, properties) in topics {
+        fixture.source.admin().create_topic(topic, 2);
+        send(topic, properties);
+    }
+    fixture.source.admin().create_topic("t-empty", 2);
+    fixture.run(&["link", "create", "typed", "--from", "source", "--to", "target", "--include", "t-*", "--no-groups"]);
+    wait(&fixture.node, "/v1/links/typed", "all streams", |link| link["figures"]["stream_states"]["running"] == 6);
+    let type_of = |topic: &str| {
+        let read =
+            async { Client::new(ClientSettings::new(fixture.target.name_servers()))?.topic_settings(topic).await };
+        let mut found = Runtime::new().unwrap().block_on(read).unwrap().unwrap();
+        found[0].settings.attributes.remove("message.type").unwrap_or_default()
+    };
+    assert_eq!(topics.map(|(topic, _)| type_of(topic)), ["DELAY", "TRANSACTION", "FIFO", "", "DELAY"]);
+    let drift = |count: usize| {
+        let has_them = |drift: &Value| drift.to_string().matches("\"message.type\"").count() == count;
+        wait(&fixture.node, "/v1/links/typed/drift", "types that differ", has_them).to_string()
+    };
+    drift(0);
+
+    send("t-empty", &waiting);
+    send("t-plain", &keyed);
+    drift(2);
+    let readiness = check(&fixture.node.get("/v1/links/typed/readiness"), "settings").to_string();
+    assert!(readiness.contains("t-plain/message.type") && readiness.contains("of type FIFO"), "{readiness}");
+    fixture.run(&["link", "sync-settings", "typed"]);
+    assert!(drift(1).contains("set enableMixedMessageType=true"));
+    fixture.target.admin().set_broker_property(0, "enableMixedMessageType", "true");
+    fixture.run(&["link", "sync-settings", "typed"]);
+    assert_eq!(["t-empty", "t-plain"].map(type_of), ["DELAY", "MIXED"]);
+
+    send("t-keyed", &[]);
+    fixture.run(&["link", "switchover", "typed", "--to", "target", "--route-seconds", "0"]);
+    assert!(drift(1).contains("-t t-keyed -r 2 -w 2 -p 6 -o false -a +message.type=MIXED"));
 }

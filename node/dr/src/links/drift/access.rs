@@ -1,7 +1,7 @@
 //! Compares and aligns the users of access control and their rights at both instances of a link, on request.
 //!
 //! Brokers support users since 5.3, and each stores its own. The user that Causeway signs with at the standby is never
-//! changed there.
+//! changed there. The primary may have access control 1.0 instead, which is read and never written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,9 +11,10 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
-use causeway_rocketmq::{AccessEntry, BrokerUser, Class, Client, Error, Password};
+use causeway_rocketmq::{AccessEntry, Accounts, BrokerUser, Class, Client, Error, ListedAccounts, Password};
 use futures::{StreamExt as _, TryStreamExt as _};
 
+use crate::links::drift::accounts::{self, Members};
 use crate::links::drift::align::{Change, Changes, Left, interrupted, refused};
 use crate::links::drift::policies::RightsPair;
 use crate::links::drift::resources::Naming;
@@ -21,6 +22,7 @@ use crate::links::drift::users::UserPair;
 use crate::links::drift::{CONCURRENCY, Difference, DriftReport, Setting};
 use crate::links::fence::entries::without_fences;
 use crate::links::groups::Ends;
+use crate::text::joined;
 
 /// Change that resolves a difference of a user.
 #[derive(Debug, Clone, PartialEq)]
@@ -55,16 +57,37 @@ type Tables = BTreeMap<Arc<str>, AccessTable>;
 ///
 /// # Errors
 /// [`RequestError`] if an instance has no users or does not return them.
-pub(super) async fn compare(ends: &Ends, link: &Link) -> Result<(Vec<Difference>, Tables), RequestError> {
+pub(super) async fn compare(
+    ends: &Ends,
+    link: &Link,
+    members: &Members,
+    file: Option<&Accounts>,
+) -> Result<(Vec<Difference>, Tables), RequestError> {
     let here = tables((&ends.source, &link.primary), &ends.source_brokers).await?;
+    let old = match (&here, file) {
+        (Ok(_), None) => Vec::new(),
+        (Ok(_), Some(_)) => {
+            let why =
+                format!("the primary {} has access control 2.0 and tells its users: omit --acl-file", link.primary);
+            return Err(RequestError { code: ErrorCode::InvalidRequest, why });
+        }
+        (Err(_), Some(file)) => vec![file.clone()],
+        (Err(_), None) => listed((&ends.source, &link.primary), &ends.source_brokers).await?,
+    };
     let there = tables((&ends.target, link.standby()), &ends.target_brokers).await?;
+    let there = there.map_err(|broker| without_users(link.standby(), &broker))?;
     let own = ends.target.access_key();
     let naming = Naming::from(link, &link.primary);
+    let mut differences = Vec::new();
+    let here = here.unwrap_or_else(|broker| {
+        let (table, left) = translated(&old, &there, own.as_ref(), members, naming);
+        differences = left;
+        [(broker, table)].into()
+    });
     // Access entries mean nothing at an instance that does not enforce them.
     let has_rights = here.values().chain(there.values()).all(|table| table.rights.is_some());
     let is_unlimited_there =
         here.values().any(|table| table.rights.is_some()) && there.values().any(|table| table.rights.is_none());
-    let mut differences = Vec::new();
     for name in here.values().chain(there.values()).flat_map(|table| table.users.keys()).collect::<BTreeSet<_>>() {
         // If brokers of the primary differ, the first by name is the reference, as for topics and groups.
         let first = here.values().find_map(|table| Some((table, table.users.get(name)?)));
@@ -90,14 +113,73 @@ pub(super) async fn compare(ends: &Ends, link: &Link) -> Result<(Vec<Difference>
     Ok((differences, there))
 }
 
-async fn tables((client, instance): (&Client, &Name), brokers: &[Arc<str>]) -> Result<Tables, RequestError> {
+/// Accounts of each broker of an instance with access control 1.0.
+async fn listed((client, instance): (&Client, &Name), brokers: &[Arc<str>]) -> Result<Vec<Accounts>, RequestError> {
+    let asked = brokers.iter().map(|broker| async move {
+        let why = match client.accounts(broker).await.map_err(unreported(instance))? {
+            ListedAccounts::Told(accounts) => return Ok(accounts),
+            ListedAccounts::Off => {
+                format!("instance {instance} has no users to compare: broker {broker} has no access control")
+            }
+            ListedAccounts::Untold => format!(
+                "broker {broker} of instance {instance} does not tell its users: give its plain_acl.yml with --acl-file"
+            ),
+        };
+        Err(RequestError { code: ErrorCode::Unsupported, why })
+    });
+    futures::stream::iter(asked).buffered(CONCURRENCY).try_collect().await
+}
+
+/// Accounts as users of 2.0, and everything that this leaves out. Causeway's `own` user at the standby is skipped.
+fn translated(
+    brokers: &[Accounts],
+    standby: &Tables,
+    own: Option<&String>,
+    members: &Members,
+    naming: Naming<'_>,
+) -> (AccessTable, Vec<Difference>) {
+    let (mut users, mut rights, mut left) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+    let addresses: BTreeSet<&String> = brokers.iter().flat_map(|broker| &broker.white_list).collect();
+    if !addresses.is_empty() {
+        left.push(accounts::white_list("*", "globalWhiteRemoteAddresses", &joined(addresses)));
+    }
+    let all: BTreeMap<_, _> = brokers.iter().flat_map(|broker| &broker.users).collect();
+    for (name, account) in all.into_iter().filter(|(name, _)| Some(*name) != own) {
+        if brokers.iter().any(|broker| broker.users.get(name) != Some(account)) {
+            let why = "the brokers of the primary disagree about this user, so it is not carried over";
+            left.push(accounts::left_out(
+                name,
+                ("account", "differs"),
+                why,
+                "give the right plain_acl.yml with --acl-file",
+            ));
+            continue;
+        }
+        // Only people make super users. An admin that they have made one is as it should be.
+        let is_super_at = |table: &AccessTable| table.users.get(name).is_some_and(|user| user.is_super);
+        let is_super = account.is_admin && standby.values().all(is_super_at);
+        left.extend((account.is_admin && !is_super).then(|| accounts::admin(name)));
+        let (entries, rest) = accounts::entries((name, account), members, naming);
+        left.extend(rest);
+        users.insert(name.clone(), BrokerUser { password: account.password.clone(), is_super, is_enabled: true });
+        rights.insert(name.clone(), entries);
+    }
+    (AccessTable { users, rights: Some(rights) }, left)
+}
+
+/// Users of each broker, or the name of a broker without access control 2.0.
+async fn tables(
+    (client, instance): (&Client, &Name),
+    brokers: &[Arc<str>],
+) -> Result<Result<Tables, Arc<str>>, RequestError> {
     let asked = brokers.iter().map(|broker| async move {
         let users = client.users(broker).await.map_err(unreported(instance))?;
-        let users = users.ok_or_else(|| without_users(instance, broker))?;
+        let Some(users) = users else { return Ok::<_, RequestError>(Err(Arc::clone(broker))) };
         let rights = client.access_entries(broker).await.map_err(unreported(instance))?;
-        Ok((Arc::clone(broker), AccessTable { users, rights }))
+        Ok(Ok((Arc::clone(broker), AccessTable { users, rights })))
     });
-    futures::stream::iter(asked).buffer_unordered(CONCURRENCY).try_collect().await
+    let found: Vec<_> = futures::stream::iter(asked).buffered(CONCURRENCY).try_collect().await?;
+    Ok(found.into_iter().collect())
 }
 
 fn without_users(instance: &Name, broker: &str) -> RequestError {
