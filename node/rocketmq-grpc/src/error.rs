@@ -2,10 +2,11 @@
 //! from the transport, from a gateway in front of a proxy, or from a server that does not know a method.
 
 use std::error::Error as _;
+use std::io;
 use std::time::Duration;
 
 use causeway_rocketmq::error::cap;
-use causeway_rocketmq::{Class, Error};
+use causeway_rocketmq::{Class, Error, tls};
 use tonic::{Code, Status};
 
 /// Converts the status of a call to an error.
@@ -36,7 +37,11 @@ pub(crate) fn connection_lost(address: &str, error: &dyn std::error::Error) -> E
     let mut reason = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {
-        let text = inner.to_string();
+        let text = match inner.downcast_ref::<io::Error>() {
+            // With TLS 1.3, a refusal of the client certificate arrives only after the handshake.
+            Some(error) if error.kind() == io::ErrorKind::InvalidData => tls::explain(error),
+            _ => inner.to_string(),
+        };
         if !reason.contains(&text) {
             reason = format!("{reason}: {text}");
         }

@@ -3,19 +3,24 @@
 //! The crypto provider is set explicitly, so nothing depends on a process-wide default. There is no fallback to plain
 //! text, and certificates are always verified unless [`Trust::AnyCertificateInsecure`] was chosen.
 
+mod trust;
+mod words;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::ClientConfig;
+use rustls::crypto::ring;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+pub use self::trust::{Verifier, client_identity};
+pub use self::words::explain;
+use self::words::in_words;
 use crate::error::Error;
 
 /// TLS settings for one cluster.
@@ -33,7 +38,7 @@ pub struct TlsSettings {
 /// Accepted server certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trust {
-    /// Certificates issued by a CA in this PEM file.
+    /// Certificates in this PEM file, and those issued by a CA in it.
     AuthorityFile(PathBuf),
     /// Any certificate: encrypts, but does not authenticate the server. For test clusters.
     AnyCertificateInsecure,
@@ -64,22 +69,22 @@ impl Connector {
     /// Reads the files and builds the configuration. Offers `protocols` by ALPN, in order of preference.
     pub(crate) fn new(settings: &TlsSettings, protocols: &[&str]) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| fault("protocol versions", error))?;
-        let builder = match &settings.trust {
-            Trust::AuthorityFile(path) => builder.with_root_certificates(authorities(path)?),
-            Trust::AnyCertificateInsecure => {
-                builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAny { provider }))
+        let verifier = match &settings.trust {
+            Trust::AuthorityFile(path) => {
+                Verifier::new(certificates(path)?).map_err(|error| file(path, in_words(&error)))?
             }
+            Trust::AnyCertificateInsecure => Verifier::accepting_any(),
         };
+        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match &settings.client_certificate {
             None => builder.with_no_client_auth(),
             Some(client) => {
-                let key = PrivateKeyDer::from_pem_file(&client.key).map_err(|error| file(&client.key, error))?;
-                builder
-                    .with_client_auth_cert(certificates(&client.chain)?, key)
-                    .map_err(|error| file(&client.chain, error))?
+                let key = private_key(&client.key)?;
+                let identity = client_identity(certificates(&client.chain)?, key);
+                builder.with_client_cert_resolver(identity.map_err(|error| file(&client.chain, in_words(&error)))?)
             }
         };
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
@@ -100,16 +105,15 @@ impl Connector {
                 ServerName::try_from(host).map_err(|error| fault(address, error))?
             }
         };
-        self.connector.connect(name, stream).await.map_err(|error| fault(address, error))
+        self.connector.connect(name, stream).await.map_err(|error| fault(address, explain(&error)))
     }
 }
 
-fn authorities(path: &Path) -> Result<RootCertStore, Error> {
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates(path)? {
-        roots.add(certificate).map_err(|error| file(path, error))?;
-    }
-    Ok(roots)
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
+    PrivateKeyDer::from_pem_file(path).map_err(|error| match error {
+        pem::Error::Io(_) => file(path, error),
+        _ => file(path, "holds no key in PEM without a password; `openssl pkey` removes a password"),
+    })
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
@@ -124,45 +128,4 @@ fn file(path: &Path, reason: impl ToString) -> Error {
 
 fn fault(address: &str, reason: impl ToString) -> Error {
     Error::Tls { address: address.to_owned(), reason: reason.to_string() }
-}
-
-/// Accepts every certificate, but still verifies that the peer holds its key.
-#[derive(Debug)]
-struct AcceptAny {
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for AcceptAny {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use causeway_rocketmq::tls::{Verifier, client_identity, explain};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -17,7 +18,7 @@ pub(crate) static SYSTEM: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new
     let all = rustls_native_certs::load_native_certs().certs.into_iter();
     all.filter(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok()).collect()
 });
-static SYSTEM_ROOTS: LazyLock<Option<Arc<RootCertStore>>> = LazyLock::new(|| roots(SYSTEM.clone()));
+static SYSTEM_ROOTS: LazyLock<Option<Arc<Verifier>>> = LazyLock::new(|| roots(SYSTEM.clone()));
 
 /// A connection with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -40,10 +41,8 @@ fn certificates(text: &str) -> Option<Vec<CertificateDer<'static>>> {
     CertificateDer::pem_slice_iter(&pem(text)).collect::<Result<Vec<_>, _>>().ok().filter(|all| !all.is_empty())
 }
 
-fn roots(certificates: Vec<CertificateDer<'static>>) -> Option<Arc<RootCertStore>> {
-    let mut roots = RootCertStore::empty();
-    certificates.into_iter().try_for_each(|certificate| roots.add(certificate)).ok()?;
-    Some(roots.into())
+fn roots(certificates: Vec<CertificateDer<'static>>) -> Option<Arc<Verifier>> {
+    Verifier::new(certificates).ok().map(Arc::new)
 }
 
 impl Certificates {
@@ -53,15 +52,16 @@ impl Certificates {
             self.ca_certificate.as_ref().map_or_else(|| SYSTEM_ROOTS.clone(), |text| roots(certificates(text)?));
         let trusted = parameters.checked("ca_certificate", trusted, "write the certificate of an authority as PEM");
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().ok()?;
+        let builder = builder.with_safe_default_protocol_versions().ok()?.dangerous();
         if self.client_certificate.is_none() && self.client_key.is_none() {
-            return Some(builder.with_root_certificates(trusted?).with_no_client_auth().into());
+            return Some(builder.with_custom_certificate_verifier(trusted?).with_no_client_auth().into());
         }
         let chain = self.client_certificate.as_deref().and_then(certificates);
         let chain = parameters.checked("client_certificate", chain, "write a certificate as PEM");
         let key = self.client_key.as_ref().and_then(|text| PrivateKeyDer::from_pem_slice(&pem(text)).ok());
         let key = parameters.checked("client_key", key, "write a private key as PEM, without a password");
-        let config = builder.with_root_certificates(trusted?).with_client_auth_cert(chain?, key?).ok();
+        let builder = builder.with_custom_certificate_verifier(trusted?);
+        let config = client_identity(chain?, key?).ok().map(|identity| builder.with_client_cert_resolver(identity));
         parameters.checked("client_key", config.map(Arc::new), "it is not the key of client_certificate")
     }
 }
@@ -75,6 +75,7 @@ pub(crate) async fn secure(
     let Some(tls) = tls else { return Ok(Box::new(stream)) };
     let failed = |why: &dyn std::fmt::Display| Error::Unreachable(format!("TLS with {address} failed: {why}"));
     let name = ServerName::try_from(address.host.clone()).map_err(|error| failed(&error))?;
-    let stream = TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(|error| failed(&error))?;
+    let stream =
+        TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(|error| failed(&explain(&error)))?;
     Ok(Box::new(stream))
 }
