@@ -6,6 +6,7 @@ mod brokers;
 pub(crate) mod clusters;
 pub mod networks;
 pub mod probe;
+pub(crate) mod releases;
 pub(crate) mod rights;
 
 use actix_web::http::StatusCode;
@@ -61,7 +62,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     let query: ChangeQuery = read_query(&request)?;
     let body: CreateInstance = read_json(&request, payload).await?;
     let Instance { spec, identity, .. } = planned(&site.context.cluster.view(), &site.context.secrets, &body)?;
-    clusters::expect_one(&site.context.instances, &spec).await?;
+    expect_usable(&site, &spec).await?;
     if query.dry_run {
         let mut effects = vec![format!("instance {} would be registered in region {}", spec.name, spec.region)];
         let view = site.context.cluster.view();
@@ -75,6 +76,14 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
         return Ok(json(&ChangePlan { dry_run: true, effects }));
     }
     put(&site, &who, spec, identity, None, StatusCode::CREATED).await
+}
+
+/// Refuses an instance by what its servers tell, as far as they answer.
+async fn expect_usable(site: &AppState, spec: &InstanceSpec) -> Result<(), Error> {
+    let instances = &site.context.instances;
+    let (cluster, release) =
+        tokio::join!(clusters::expect_one(instances, spec), releases::expect_supported(instances, spec));
+    cluster.and(release)
 }
 
 /// Plans a new instance, and checks it against registered ones.
@@ -129,7 +138,7 @@ async fn change(
     let expected = required_version(&request)?;
     let place = |spec: &InstanceSpec| (spec.cluster.clone(), spec.name_servers.clone());
     if place(&spec) != place(&instance.spec) {
-        clusters::expect_one(&site.context.instances, &spec).await?;
+        expect_usable(&site, &spec).await?;
     }
     if query.dry_run {
         let effects = vec![format!("instance {} would be changed; its streams reconnect", spec.name)];

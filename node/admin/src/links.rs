@@ -40,6 +40,7 @@ use crate::http::answer::{Answer, Error, check_version, json, required_version, 
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
+use crate::instances::releases;
 use crate::links::topic_rights::with_origin;
 use crate::state::{AdminContext, AppState};
 use crate::streams::held_copies;
@@ -216,6 +217,7 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         Direction::TwoWay => &[&spec.source, &spec.target],
     };
     plan.warnings.extend(lost.iter().find_map(|instance| undecidable_without(view, instance)));
+    plan.warnings.extend(releases::of_link(&context.instances, spec).await);
     // Users who are limited to topics must not learn of other groups.
     let groups = if who.is_limited_to_topics() { Selection::default() } else { spec.groups.clone() };
     let link = Link { spec: LinkSpec { groups, ..link.spec }, ..link };

@@ -129,13 +129,13 @@ pub const TYPES: &[TypeEntry] = &[
     ),
     entry(
         Mark::Property("__SHARDINGKEY"),
-        "4.9",
+        "4.4",
         Support::Copied,
         Support::Limited("a message group that proxies refuse, such as one of 64 bytes, becomes a hash"),
     ),
     entry(
         Mark::Property("DELAY"),
-        "4.9",
+        "4.4",
         Support::Limited("when it is due; a link can store it earlier"),
         Support::Limited("when it is due"),
     ),
@@ -147,7 +147,7 @@ pub const TYPES: &[TypeEntry] = &[
     ),
     entry(
         Mark::Property("TRAN_MSG"),
-        "4.9",
+        "4.4",
         Support::Limited("when it is committed"),
         Support::Limited("when it is committed"),
     ),
@@ -171,7 +171,7 @@ pub const TYPES: &[TypeEntry] = &[
     ),
     entry(
         Mark::Property("REPLY_TO_CLIENT"),
-        "4.9",
+        "4.6",
         Support::Limited("who asked at the source gets no answer from the target"),
         Support::Limited("without the properties of request and reply"),
     ),

@@ -57,6 +57,7 @@ mod offsets;
 pub(crate) mod probe;
 mod proxied;
 pub(crate) mod pull;
+mod releases;
 pub(crate) mod rights;
 mod routes;
 pub(crate) mod send;
@@ -275,6 +276,19 @@ impl Client {
         &self,
         session: &Session,
         address: &str,
+        request: Frame,
+        timeout: Duration,
+    ) -> Result<Frame, Error> {
+        if releases::depends_on_release(request.code) {
+            return Box::pin(self.exchange_by_release(session, address, request, timeout)).await;
+        }
+        self.exchange_unchanged(session, address, request, timeout).await
+    }
+
+    async fn exchange_unchanged(
+        &self,
+        session: &Session,
+        address: &str,
         mut request: Frame,
         timeout: Duration,
     ) -> Result<Frame, Error> {
@@ -292,6 +306,9 @@ impl Client {
             close_if_abandoned: false,
         };
         let answer = session.exchange(request, options).await.map_err(|Failure { error, .. }| error)?;
+        if kind != RequestKind::Route && !session.release.initialized() {
+            releases::note(session, address, &answer)?;
+        }
         if answer.code == GO_AWAY {
             // The server is shutting down: the next request opens a new connection.
             self.inner.sessions.retire(address);

@@ -38,6 +38,7 @@ use self::turns::Turns;
 use crate::error::Error;
 use crate::network::Held;
 use crate::pending::{Answer, Pending};
+use crate::release::Release;
 use crate::socket::{ReadSide, SocketOptions, WriteSide, connect};
 use crate::wire::frame::{self, Frame, MAX_FRAME_BYTES, Serialization};
 
@@ -85,6 +86,8 @@ pub(crate) struct Session {
     generation: u64,
     /// Name of the broker that answers, once it was verified; `None` if it reports none.
     pub(crate) identity: OnceCell<Option<String>>,
+    /// Release of the broker, once it has responded; `None` if it reports none.
+    pub(crate) release: OnceCell<Option<Release>>,
     opened: Instant,
     /// Time of the last use, in milliseconds since `opened`.
     used: AtomicU64,
@@ -106,7 +109,8 @@ impl Session {
         let reader = tokio::spawn(receive(read, Arc::clone(&pending))).abort_handle();
         let writer = Mutex::new(Some(Writer { side: write, head: BytesMut::new(), partial_frame: false }));
         let (identity, opened, used) = (OnceCell::new(), Instant::now(), AtomicU64::new(0));
-        Ok(Self { pending, writer, turns: Turns::default(), reader, held, generation, identity, opened, used })
+        let (turns, release) = (Turns::default(), OnceCell::new());
+        Ok(Self { pending, writer, turns, reader, held, generation, identity, release, opened, used })
     }
 
     /// The number passed to [`Self::open`].
@@ -412,7 +416,7 @@ async fn receive_frames(source: &mut ReadSide, pending: &Pending) -> Result<(), 
 /// Maps a socket error. With TLS 1.3, a server's refusal of the client certificate arrives only here.
 fn socket_error(address: &str, error: &io::Error) -> Error {
     if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
-        return Error::Tls { address: address.to_owned(), reason: error.to_string() };
+        return Error::Tls { address: address.to_owned(), reason: crate::tls::explain(error) };
     }
     match error.kind() {
         io::ErrorKind::TimedOut => connection_lost(address, "sent bytes were not acknowledged in time"),

@@ -42,6 +42,8 @@ pub struct StubOptions {
     pub refuses_pulls: bool,
     /// Refuses admin requests with code 3, like a proxy.
     pub is_proxy: bool,
+    /// Version in the header of its responses, as a position in Apache's `MQVersion`.
+    pub version: i32,
 }
 
 /// Fault applied to the next request with a given code.

@@ -235,8 +235,10 @@ impl Admin<'_> {
     fn route(&self, server: &str, topic: &str) -> Vec<Value> {
         let fields = [("topic", topic), ("acceptStandardJsonOnly", "true")];
         let Ok(answer) = self.remote.call(server, GET_ROUTE, &fields, &[]) else { return Vec::new() };
-        let route: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        route["queueDatas"].as_array().cloned().unwrap_or_default()
+        // Before 4.9.4 the rest of a route is no standard JSON.
+        let route = String::from_utf8_lossy(&answer.body);
+        let (_, queues) = route.split_once("\"queueDatas\":").unwrap_or_default();
+        serde_json::Deserializer::from_str(queues).into_iter().next().and_then(Result::ok).unwrap_or_default()
     }
 
     fn offset(&self, address: &str, code: i32, topic: &str, queue: u32) -> i64 {

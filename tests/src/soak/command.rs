@@ -57,6 +57,8 @@ enum Command {
 enum Soak {
     /// Copies between all pairs of releases keep every field
     Fidelity,
+    /// The same from releases since 4.4.0 to the newest, and back
+    Versions,
     /// 200,000 messages, 20 kills of the node, 5 restarts of brokers
     Crash,
     /// Nodes of a cluster are killed, paused, drained and started again
@@ -202,6 +204,7 @@ pub fn main() -> ExitCode {
 fn all(seed: Seed) -> Vec<Soak> {
     vec![
         Soak::Fidelity,
+        Soak::Versions,
         Soak::Crash,
         Soak::Failover { rounds: 2, seed },
         Soak::Crowd,
@@ -225,6 +228,10 @@ impl Soak {
         match self {
             Self::Fidelity => {
                 let run = fidelity::run(&fidelity::pairs::long(), progress);
+                Outcome::new(run.failures(), run.markdown(command))
+            }
+            Self::Versions => {
+                let run = fidelity::run(&fidelity::pairs::migrations(), progress);
                 Outcome::new(run.failures(), run.markdown(command))
             }
             Self::Crash => {
@@ -311,6 +318,7 @@ impl Soak {
     fn words(&self) -> String {
         match self {
             Self::Fidelity => "fidelity".to_owned(),
+            Self::Versions => "versions".to_owned(),
             Self::Crash => "crash".to_owned(),
             Self::Failover { rounds, seed } => format!("failover --rounds {rounds} --seed {}", seed.seed),
             Self::Crowd => "crowd".to_owned(),

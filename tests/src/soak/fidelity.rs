@@ -19,7 +19,7 @@ use std::time::Instant;
 use tempfile::TempDir;
 
 use crate::brokers::admin::TopicSettings;
-use crate::brokers::{Acl, Cluster, ClusterSettings, IpVersion};
+use crate::brokers::{Acl, Cluster, ClusterSettings, IpVersion, Version};
 use crate::checker::Rules;
 use crate::checker::dump::{Line, Lines, Message};
 use crate::java;
@@ -225,13 +225,18 @@ fn start(pairs: &[Pair], progress: &mut dyn FnMut(&str)) -> Suite {
     let settings_of = if proxied.is_empty() { ClusterSettings::several_masters } else { ClusterSettings::new };
     let cluster = |side: Side, role: &str| {
         let ip = if side.ipv6 { IpVersion::V6 } else { IpVersion::V4 };
+        let mut settings = settings_of(side.version);
+        if side.version < Version::V4_9_4 {
+            // These count properties too, and would not take the largest body.
+            settings = settings.property("maxMessageSize", &((4 << 20) + (64 << 10)).to_string());
+        }
         Cluster::start(ClusterSettings {
             name: side.cluster().name(role),
             ip,
             timers: true,
             proxied: proxied.iter().any(|proxied| proxied.cluster() == side.cluster()),
             acl: (!proxied.is_empty()).then(Acl::default),
-            ..settings_of(side.version)
+            ..settings
         })
     };
     let mut registered = BTreeSet::new();

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 const BROKER: &str = "broker-a";
 
-fn client(Access { name_servers, credentials, .. }: Access) -> Client {
+pub(crate) fn client(Access { name_servers, credentials, .. }: Access) -> Client {
     let credentials =
         credentials.map(|known| Credentials::new(&known.access_key, &known.secret_key.into(), None).unwrap().into());
     Client::new(ClientSettings { credentials, ..ClientSettings::new(name_servers) }).unwrap()

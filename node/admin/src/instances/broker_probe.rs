@@ -9,9 +9,7 @@ use causeway_replication::clock;
 use causeway_rocketmq::{BrokerInfo, BrokerLimits, BrokerRuntime, Client, ClockDifference};
 
 use crate::instances::probe::{failure, row};
-
-/// Oldest release that Causeway is tested with: major and minor version.
-const OLDEST: (u32, u32) = (4, 9);
+use crate::instances::releases;
 
 /// Minimum certain clock difference for a warning, in seconds. Lags are shown in whole seconds.
 const NOTABLE_SECONDS: f64 = 2.0;
@@ -48,6 +46,11 @@ pub(crate) async fn look(client: &Client, broker: &BrokerInfo) -> (Option<Broker
         }
         Err(error) => rows.push(failure(FindingKind::Version, subject.clone(), Verdict::Warning, &error)),
     }
+    match releases::limits(client, &broker.name).await {
+        Ok(found) => rows
+            .extend(found.into_iter().map(|(_, limit)| row(FindingKind::Version, &subject, Verdict::Warning, limit))),
+        Err(error) => rows.push(failure(FindingKind::Version, &subject, Verdict::Warning, &error)),
+    }
     rows.extend(limit_findings(&subject, limits));
     (Some(facts), rows)
 }
@@ -68,17 +71,7 @@ fn shown(reported: &str) -> String {
 fn version_finding(subject: &str, version: Option<&str>) -> Finding {
     let (verdict, message) = match version {
         None => (Verdict::Unknown, "does not tell its version: it is shown to administrators only".to_owned()),
-        Some(version) => {
-            let mut numbers = version.split('.').map_while(|part| part.parse::<u32>().ok());
-            match numbers.next().zip(numbers.next()) {
-                Some(release) if release < OLDEST => {
-                    let (major, minor) = OLDEST;
-                    let message = format!("is RocketMQ {version}; Causeway is tested with {major}.{minor} and later");
-                    (Verdict::Warning, message)
-                }
-                _ => (Verdict::Ok, format!("is RocketMQ {version}")),
-            }
-        }
+        Some(version) => (Verdict::Ok, format!("is RocketMQ {version}")),
     };
     row(FindingKind::Version, subject, verdict, message)
 }
@@ -172,19 +165,19 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_shown_as_people_write_it_and_an_old_one_is_a_warning() {
-        for (reported, shown, verdict) in [
-            ("V5_3_3", "5.3.3", Verdict::Ok),
-            ("V4_9_0", "4.9.0", Verdict::Ok),
-            ("V5_3_1_SNAPSHOT", "5.3.1-SNAPSHOT", Verdict::Ok),
-            ("V4_8_0", "4.8.0", Verdict::Warning),
-            ("V3_5_9", "3.5.9", Verdict::Warning),
-            ("HIGHER_VERSION", "HIGHER_VERSION", Verdict::Ok),
-            ("V", "V", Verdict::Ok),
-            ("\u{1b}[2J5.0", "[2J5.0", Verdict::Ok),
+    fn a_version_is_shown_as_people_write_it() {
+        for (reported, shown) in [
+            ("V5_3_3", "5.3.3"),
+            ("V4_9_0", "4.9.0"),
+            ("V5_3_1_SNAPSHOT", "5.3.1-SNAPSHOT"),
+            ("V4_8_0", "4.8.0"),
+            ("V3_5_9", "3.5.9"),
+            ("HIGHER_VERSION", "HIGHER_VERSION"),
+            ("V", "V"),
+            ("\u{1b}[2J5.0", "[2J5.0"),
         ] {
             assert_eq!(super::shown(reported), shown);
-            assert_eq!(version_finding("b", Some(shown)).verdict, verdict, "{reported}");
+            assert_eq!(version_finding("b", Some(shown)).verdict, Verdict::Ok, "{reported}");
         }
         assert_eq!(super::shown(&"9".repeat(1_000)).len(), MAXIMUM_VERSION);
         assert_eq!(version_finding("b", None).verdict, Verdict::Unknown);

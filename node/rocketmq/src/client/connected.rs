@@ -9,14 +9,12 @@ use serde_json::Value;
 use super::broker::if_supported;
 use super::{Client, body_json};
 use crate::error::{Error, cap};
+use crate::release::Release;
 use crate::wire::code::{request, response};
 use crate::wire::frame::Fields;
 
 /// Every Java client has a producer of this group, for retries.
 const INNER_PRODUCER: &str = "CLIENT_INNER_PRODUCER";
-
-/// Position of `V4_0_0_SNAPSHOT` in Apache's `MQVersion`. From there to 5.9.9, each release follows its snapshot.
-const FIRST_OF_4: u64 = 212;
 
 /// One client at a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,8 +111,7 @@ fn ip(address: &str) -> Option<IpAddr> {
 }
 
 fn version(position: u64) -> Option<String> {
-    let digits = (position.checked_sub(FIRST_OF_4)? / 2).checked_add(400).filter(|digits| *digits < 600)?;
-    Some(format!("{}.{}.{}", digits / 100, digits / 10 % 10, digits % 10))
+    Some(Release::from_ordinal(position.try_into().ok()?)?.to_string())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use super::broker::if_supported;
 use super::{Client, body_json};
 use crate::error::Error;
+use crate::release::Capability;
 use crate::route::Queue;
 use crate::wire::code::request;
 use crate::wire::frame::Fields;
@@ -48,14 +49,24 @@ impl Client {
         Ok(Some(waiting))
     }
 
+    /// True if some delayed messages of a broker cannot be read, because it lacks the topic that they wait in.
+    pub async fn hides_delayed_messages(&self, broker: &str) -> Result<bool, Error> {
+        if !self.broker_lacks(broker, Capability::ReadableDelays).await? {
+            return Ok(false);
+        }
+        let topic = self.topic_settings_on(broker, DELAY_LEVEL_TOPIC).await?;
+        Ok(!topic.is_some_and(|topic| topic.permission.is_readable() && topic.read_queues >= USUAL_LEVELS))
+    }
+
     /// Number of messages in the queue of a delay level from `next` on. Brokers do not list a level before its first
     /// delivery; then all of its messages wait.
     async fn waiting_in(&self, queue: &Queue, next: Option<i64>) -> Result<u64, Error> {
-        let end = self.maximum_offset(queue).await?;
+        // By name, because the topic has no route before 4.7.1.
+        let end = self.offset_by_name(queue, request::GET_MAX_OFFSET).await?;
         let next = match next {
             Some(next) => next,
             None if end == 0 => 0,
-            None => self.minimum_offset(queue).await?,
+            None => self.offset_by_name(queue, request::GET_MIN_OFFSET).await?,
         };
         Ok(u64::try_from(end.saturating_sub(next)).unwrap_or(0))
     }

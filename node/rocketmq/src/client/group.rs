@@ -15,6 +15,7 @@ use super::offset_table::OffsetTable;
 use super::topic::TopicSettings;
 use super::{Client, body_json, field, queue_fields};
 use crate::error::{Class, Error};
+use crate::release::Capability;
 use crate::route::Queue;
 use crate::wire::code::{request, response};
 use crate::wire::frame::{Fields, Frame};
@@ -182,7 +183,17 @@ impl Client {
     pub async fn delete_group(&self, broker: &str, group: &str) -> Result<(), Error> {
         // Brokers of 4.9 read `removeOffset`, those of 5.x `cleanOffset`.
         let fields = [("groupName", group), ("removeOffset", "true"), ("cleanOffset", "true")].into_iter().collect();
-        self.ask_master_named(broker, request::DELETE_SUBSCRIPTIONGROUP, fields).await.map(drop)
+        self.ask_master_named(broker, request::DELETE_SUBSCRIPTIONGROUP, fields).await?;
+        if self.broker_lacks(broker, Capability::DeletesOffsets).await? {
+            for left in self.committed_offsets(broker).await?.into_iter().filter(|left| left.group == group) {
+                let mut fields =
+                    queue_fields(&Queue { topic: left.topic.into(), broker: broker.into(), id: left.queue });
+                fields.push("consumerGroup", group);
+                fields.push("commitOffset", -1);
+                self.ask_master_named(broker, request::UPDATE_CONSUMER_OFFSET, fields).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Creates a group that is closed to consumers at a broker; it only stores offsets.

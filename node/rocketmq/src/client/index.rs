@@ -13,6 +13,9 @@ use crate::wire::record::{Record, decode_all};
 /// Property that holds the unique key.
 pub const UNIQUE_KEY: &str = "UNIQ_KEY";
 
+/// Field that says whether the key is a unique one.
+pub(super) const UNIQUE_KEY_QUERY: &str = "_UNIQUE_KEY_QUERY";
+
 /// Maximum number of index entries that the broker reads. Keys share an entry only if their hashes collide.
 const MAX_MESSAGES: u32 = 32;
 
@@ -62,7 +65,7 @@ impl Client {
         fields.push("maxNum", MAX_MESSAGES);
         fields.push("beginTimestamp", 0);
         fields.push("endTimestamp", i64::MAX);
-        fields.push("_UNIQUE_KEY_QUERY", if unique { "true" } else { "false" });
+        fields.push(UNIQUE_KEY_QUERY, if unique { "true" } else { "false" });
         let (master, answer) = match if_supported(self.ask_master_named(broker, request::QUERY_MESSAGE, fields).await) {
             Ok(Some(answered)) => answered,
             Ok(None) => return Ok(None),

@@ -2,6 +2,7 @@
 //! they refuse.
 
 use super::Client;
+use super::releases::IS_A_BROKER;
 use crate::error::{Class, Error};
 use crate::wire::code::request;
 use crate::wire::frame::Fields;
@@ -28,6 +29,7 @@ impl Client {
     pub async fn server_kind(&self) -> Result<ServerKind, Error> {
         let refusal = match self.ask_name_servers(request::GET_BROKER_CLUSTER_INFO, Fields::new()).await {
             Ok(_) => return Ok(ServerKind::NameServer),
+            Err(Error::Refused { remark, .. }) if remark == IS_A_BROKER => return Ok(ServerKind::Broker),
             Err(error) => error,
         };
         match refusal.class() {

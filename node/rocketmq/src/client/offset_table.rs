@@ -87,6 +87,8 @@ impl OffsetTable {
             offsets.push(offset.ok_or_else(|| parser.malformed())?);
             Ok(())
         })?;
+        // To a broker, a negative offset is none.
+        offsets.retain(|(_, offset)| *offset >= 0);
         offsets.sort_unstable();
         let before = self.rows.get(name).map_or(&[][..], |row| &row.offsets);
         changes.written.extend(named(name, offsets.iter().filter(|offset| before.binary_search(offset).is_err())));

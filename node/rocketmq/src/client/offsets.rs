@@ -44,9 +44,13 @@ impl Client {
     /// First offset of a queue, and one past the last, from the master that the broker has by the cluster list. Works
     /// without a route of the topic.
     pub async fn bounds_by_name(&self, queue: &Queue) -> Result<(i64, i64), Error> {
-        let minimum = self.ask_master_named(&queue.broker, request::GET_MIN_OFFSET, queue_fields(queue)).await?;
-        let maximum = self.ask_master_named(&queue.broker, request::GET_MAX_OFFSET, queue_fields(queue)).await?;
-        Ok((field(&minimum.0, &minimum.1, "offset")?, field(&maximum.0, &maximum.1, "offset")?))
+        let minimum = self.offset_by_name(queue, request::GET_MIN_OFFSET).await?;
+        Ok((minimum, self.offset_by_name(queue, request::GET_MAX_OFFSET).await?))
+    }
+
+    pub(super) async fn offset_by_name(&self, queue: &Queue, code: i32) -> Result<i64, Error> {
+        let (address, answer) = self.ask_master_named(&queue.broker, code, queue_fields(queue)).await?;
+        field(&address, &answer, "offset")
     }
 
     async fn ask_offset(&self, queue: &Queue, code: i32, fields: Fields) -> Result<i64, Error> {

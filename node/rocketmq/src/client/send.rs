@@ -16,11 +16,13 @@ use super::group::RETRY_TOPIC;
 use crate::budget::RequestKind;
 use crate::error::Error;
 use crate::outcome::{Refusal, SendOutcome, classify_response};
+use crate::release::{Capability, Release};
 use crate::route::Queue;
 use crate::session::{ExchangeOptions, Failure};
 use crate::wire::code::request::{SEND_BATCH_MESSAGE, SEND_MESSAGE_V2};
+use crate::wire::code::response::MESSAGE_ILLEGAL;
 use crate::wire::frame::{Fields, Frame, Serialization};
-use crate::wire::{properties, sys_flag};
+use crate::wire::{batch, properties, sys_flag};
 
 /// Default topic whose settings a broker copies when the real topic is missing. It does not exist, so the broker
 /// refuses with "no topic".
@@ -151,6 +153,10 @@ impl Client {
         self.inner.settings.budget.count(&address, RequestKind::Send, 1);
         match session.exchange(request, options).await {
             Ok(reply) => {
+                if let Some(content) = unbatched(&message.content, &reply) {
+                    return Box::pin(self.try_send(queue, OutgoingBatch { content, ..message.clone() }, is_typed))
+                        .await;
+                }
                 let outcome = match (classify_response(&address, &reply), self.expired(&address, &reply)) {
                     (SendOutcome::NotStored(_), Some(expired)) => SendOutcome::NotStored(Refusal::Expired(expired)),
                     (outcome, _) => outcome,
@@ -170,6 +176,16 @@ impl Client {
             }
         }
     }
+}
+
+/// The only message of a batch that an old broker has refused. With DLedger those refuse every batch, and before 4.7.0
+/// every batch of retries.
+fn unbatched(content: &Content, reply: &Frame) -> Option<Content> {
+    let (Content::Batch(bytes), MESSAGE_ILLEGAL) = (content, reply.code) else { return None };
+    Release::from_ordinal(reply.version).filter(|release| !release.has(Capability::DledgerBatches))?;
+    let mut messages = batch::decode(bytes);
+    let only = messages.next()?.ok().filter(|_| messages.next().is_none())?;
+    Some(Content::Single { body: only.body, properties: only.properties, flag: only.flag })
 }
 
 pub(super) fn encode(queue: &Queue, message: &OutgoingBatch, group: &str, is_typed: bool) -> Result<Frame, Refusal> {

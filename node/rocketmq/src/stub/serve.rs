@@ -174,6 +174,7 @@ fn execute(shared: &Shared, request: &Frame, peer: SocketAddr) -> Frame {
         return answer_to(request, SYSTEM_BUSY, Some(remark.to_owned()));
     }
     let (mut answer, stored) = lock(&shared.store).execute(request, peer, shared.options.is_proxy);
+    answer.version = shared.options.version;
     if shared.options.is_proxy {
         answer.fields.push("TRACE_ON", false);
     }

@@ -77,13 +77,13 @@ impl Authority {
     }
 }
 
-async fn stub(tls: Option<Arc<ServerConfig>>) -> Stub {
+pub(crate) async fn stub(tls: Option<Arc<ServerConfig>>) -> Stub {
     let stub = Stub::start(StubOptions { tls, ..StubOptions::default() }).await.unwrap();
     stub.store().create_topic("t", 2);
     stub
 }
 
-async fn route(stub: &Stub, tls: TlsSettings) -> Result<(), Error> {
+pub(crate) async fn route(stub: &Stub, tls: TlsSettings) -> Result<(), Error> {
     Client::new(ClientSettings { tls: Some(tls), ..settings(stub) })?.route("t").await.map(drop)
 }
 
@@ -118,7 +118,8 @@ async fn a_certificate_must_come_from_the_authority_and_carry_the_name() {
     let (authority, other) = (Authority::new(), Authority::new());
     let stub = stub(Some(authority.server("broker.example", false))).await;
     let wrong_name = route(&stub, authority.trusting()).await;
-    assert!(matches!(wrong_name, Err(Error::Tls { .. })), "{wrong_name:?}");
+    let words = "the server's certificate is not for 127.0.0.1, but for broker.example";
+    assert!(matches!(&wrong_name, Err(Error::Tls { reason, .. }) if reason == words), "{wrong_name:?}");
     let named =
         |authority: &Authority| TlsSettings { server_name: Some("broker.example".into()), ..authority.trusting() };
     let wrong_authority = route(&stub, named(&other)).await;
@@ -133,7 +134,8 @@ async fn a_client_certificate_is_shown_where_it_is_asked_for() {
     let authority = Authority::new();
     let stub = stub(Some(authority.server("127.0.0.1", true))).await;
     let without = route(&stub, authority.trusting()).await;
-    assert!(matches!(without, Err(Error::Tls { .. })), "{without:?}");
+    let words = "the server requires a client certificate";
+    assert!(matches!(&without, Err(Error::Tls { reason, .. }) if reason == words), "{without:?}");
     let client_certificate = Some(authority.client_certificate());
     route(&stub, TlsSettings { client_certificate, ..authority.trusting() }).await.unwrap();
 }

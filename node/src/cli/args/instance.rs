@@ -55,7 +55,7 @@ pub enum InstanceCommand {
 pub struct AddInstance {
     /// Its name in Causeway
     pub name: String,
-    /// Its kind: rocketmq (4.9 or 5)
+    /// Its kind: rocketmq (4.4 or later)
     #[arg(long, value_enum, default_value_t = Kind::Rocketmq, hide_possible_values = true)]
     pub kind: Kind,
     /// The label of the region that it stands in
@@ -100,7 +100,7 @@ pub struct ConnectionOptions {
     /// the node
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
-    /// PEM file (on the node) of the authorities that sign the brokers' certificates; turns TLS on
+    /// PEM file (on the node) of the brokers' certificates or of their authorities; turns TLS on
     #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
     pub tls_ca_file: Option<String>,
     /// PEM file (on the node) of the node's certificate chain
@@ -150,7 +150,7 @@ pub struct ChangeInstance {
     /// the node
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
-    /// PEM file (on the node) of the authorities that sign the brokers' certificates; turns TLS on
+    /// PEM file (on the node) of the brokers' certificates or of their authorities; turns TLS on
     #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
     pub tls_ca_file: Option<String>,
     /// PEM file (on the node) of the node's certificate chain
@@ -202,7 +202,7 @@ impl ChangeInstance {
 /// Kinds of instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// Apache RocketMQ 4.9 or 5
+    /// Apache RocketMQ 4.4 or later
     Rocketmq,
 }
 

@@ -87,6 +87,16 @@ pub fn long() -> Vec<Pair> {
     pairs
 }
 
+/// From each release that people leave to the newest, and the way back.
+pub fn migrations() -> Vec<Pair> {
+    let new = Side::new(Version::V5_5_1);
+    let old = [Version::V4_4_0, Version::V4_5_2, Version::V4_7_1, Version::V4_8_0, Version::V4_9_0, Version::V5_1_4];
+    let both_ways = |old| {
+        [(old, new), (new, old)].map(|(source, target)| [true, false].map(|exact| Pair { source, target, exact }))
+    };
+    old.into_iter().map(Side::new).flat_map(both_ways).flatten().collect()
+}
+
 /// To, from and between proxies of 5.5.0 and 5.3.3, with access control.
 pub fn proxied() -> Vec<Pair> {
     let (source, target) = (Version::V5_5_0, Version::V5_3_3);

@@ -10,6 +10,7 @@ mod follow;
 mod groups;
 mod ledger;
 mod lost_region;
+mod old_releases;
 mod pops;
 mod queues;
 mod sites;

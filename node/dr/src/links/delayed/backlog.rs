@@ -34,14 +34,20 @@ pub async fn look(instances: &Arc<ClientPool>, (from, to): CopyDirection<'_>) ->
     let asked = async {
         let (client, masters) = client_with_masters(instances, from).await?;
         let (mut messages, mut here) = (Some(0_u64), Vec::new());
+        let mut obstacle = None;
         for master in masters {
+            if client.hides_delayed_messages(&master).await.map_err(|error| RequestError::at(from, &error))? {
+                obstacle = Some(format!(
+                    "broker {master} of {from} lets nobody read them, so they would be lost: create topic \
+                     SCHEDULE_TOPIC_XXXX there with 18 queues and permission 4"
+                ));
+            }
             let waiting = client.waiting_messages(&master).await.map_err(|error| RequestError::at(from, &error))?;
             messages = messages.zip(waiting).map(|(all, waiting)| all.saturating_add(waiting));
             let limits = client.broker_limits(&master).await.map_err(|error| RequestError::at(from, &error))?;
             here.push(limits.unwrap_or_default());
         }
         let (client, masters) = client_with_masters(instances, to).await?;
-        let mut obstacle = None;
         for master in masters {
             let limits = client.broker_limits(&master).await.map_err(|error| RequestError::at(to, &error))?;
             let found = obstacle_of(&here, &limits.unwrap_or_default());
