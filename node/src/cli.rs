@@ -38,6 +38,7 @@ pub mod link_limit;
 pub mod link_operation;
 pub mod link_queues;
 mod link_show;
+mod migration;
 pub mod network;
 pub mod new_file;
 pub mod nodes;
@@ -182,6 +183,7 @@ fn ask(command: Command, shared: &Shared, mut screen: Screen) -> Exit {
         Command::Network(command) => network::execute(&mut session, command),
         Command::Link(command) => link::execute(&mut session, command),
         Command::Site(command) => site::execute(&mut session, command),
+        Command::Migration(command) => migration::execute(&mut session, command),
         Command::Stream(command) => stream::execute(&mut session, command),
         Command::Partition(PartitionCommand::List { stream }) => partition::list(&mut session, &stream),
         Command::Bus(command) => bus::execute(&mut session, command),

@@ -10,6 +10,7 @@ const JOURNEYS = {
   ...require("./buses.js"),
   ...require("./links.js"),
   ...require("./sites.js"),
+  ...require("./migration.js"),
   ...require("./people.js"),
 };
 

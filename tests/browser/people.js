@@ -15,6 +15,8 @@ const VIEWS = [
   ["links/dr", "table"],
   ["links/dr?tab=readiness", ".findings"],
   ["links/dr?tab=groups", "table"],
+  ["migration?old=qingdao&new=hohhot", ".findings"],
+  ["migration?tab=finish&old=qingdao", ".findings"],
   ["buses", "table"],
   ["buses/shop", "table"],
   ["buses/shop?tab=events", "table"],

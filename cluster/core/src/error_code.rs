@@ -75,6 +75,8 @@ error_codes! {
     ObjectInUse = 129,
     /// An event is no valid CloudEvent, or is too large.
     InvalidEvent = 130,
+    /// Something remains at the instance that a migration leaves.
+    MigrationUnfinished = 131,
 
     /// Missing or invalid token.
     Unauthenticated = 201,

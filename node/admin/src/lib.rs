@@ -8,7 +8,7 @@
 //! 3. [`validate`], `audit_record`
 //! 4. [`state`]: shared state of the handlers, and the interface to the rest of the node
 //! 5. the resources: [`instances`], [`streams`], [`links`], `buses`, [`cluster`], [`users`], `messages`,
-//!    `overview`, `sites`
+//!    `migrations`, `overview`, `sites`
 //! 6. [`eventbridge`]: a part of them through the API of Alibaba Cloud EventBridge
 //! 7. [`server`]: routes, page, address, and the check of every request
 //!
@@ -25,6 +25,7 @@ pub mod http;
 pub mod instances;
 pub mod links;
 mod messages;
+mod migrations;
 mod overview;
 pub mod server;
 pub mod settings;

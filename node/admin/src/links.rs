@@ -28,6 +28,7 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_dr::links::size::expect_within_limits;
 use causeway_dr::links::topics::{look, refused_types, ways};
+use causeway_dr::migration::finish::warnings;
 use causeway_dr::readiness::majority::undecidable_without;
 use causeway_dr::summary::{shown, shown_with, surveys};
 use causeway_dr::text::counted;
@@ -268,7 +269,14 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let name = link.spec.name.clone();
     site.context.cluster.view().expect_no_site(&name, None).map_err(Refusal::from)?;
     let streams = counted(view.streams_of_link(&name).count(), "stream");
+    // A deletion never fails for lack of a permit.
+    let warnings = match site.probe_permit() {
+        Ok(_permit) => warnings(&site.context.dr(), link, who.sees_everything()).await,
+        Err(_) => vec!["warning: the node is too busy to check what remains at the instances".to_owned()],
+    };
     if !dry_run {
+        // The link may have changed during the check.
+        check_version(&request, find(&who.view(site.context.cluster.view()), &path)?.version)?;
         site.change(&who, Command::DeleteLink { name: name.clone(), keep_streams }).await?;
         tracing::info!(link = %name, keep_streams, "a link was removed");
     }
@@ -285,6 +293,7 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
         let users = users.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         format!("access control of {instance} goes on keeping {users} from sending: see mqadmin listAcl")
     }));
+    effects.extend(warnings);
     Ok(json(&ChangePlan { dry_run, effects }))
 }
 

@@ -1,5 +1,7 @@
 //! Creates the OpenAPI document of the API: types from the code, descriptions from the tables of `docs/api.md`.
 
+mod migrations;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -169,6 +171,7 @@ pub(crate) fn document() -> Value {
     cluster(book);
     links(book);
     sites(book);
+    migrations::add(book);
     streams(book);
     buses(book);
     users(book);

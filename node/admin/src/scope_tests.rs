@@ -76,6 +76,8 @@ const REQUESTS: &[(&str, &str)] = &[
     ("POST /v1/links/{name}:resume", "n--"),
     ("POST /v1/links/{name}:switchover", "n--"),
     ("POST /v1/links/{name}:verified", "n--"),
+    ("POST /v1/migrations/{name}:assess", "nnn"),
+    ("POST /v1/migrations/{name}:finish", "nnn"),
     ("GET /v1/sites", "ooo"),
     ("POST /v1/sites", "n--"),
     ("DELETE /v1/sites/{name}", "n--"),

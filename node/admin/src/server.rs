@@ -245,6 +245,7 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         .configure(divergence::routes)
         .configure(readiness::routes)
         .configure(crate::sites::routes)
+        .configure(crate::migrations::routes)
         .configure(partitions::routes)
         .configure(failures::routes)
         .configure(retired_queues::routes)

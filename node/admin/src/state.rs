@@ -9,6 +9,7 @@ pub(crate) mod exposures;
 pub mod history;
 pub(crate) mod looks;
 pub(crate) mod nonces;
+mod readings;
 pub(crate) mod shared_status;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use actix_web::HttpRequest;
+use causeway_api::migration::{Assessment, MigrationAccount};
 use causeway_api::status::RaftStatus;
 use causeway_bus::Buses;
 use causeway_cluster::Backup;
@@ -199,6 +201,8 @@ pub(super) struct AppState {
     /// True once all running nodes have reached this process.
     pub(super) was_reached: AtomicBool,
     pub(super) exposures: Mutex<Exposures>,
+    pub(super) assessments: readings::Readings<Assessment>,
+    pub(super) accounts: readings::Readings<MigrationAccount>,
     /// Snapshots for clients of `/v1/watch`.
     pub(super) looks: Arc<Snapshots>,
     /// Limits the number of concurrent tests and plans that connect to instances.
@@ -226,7 +230,8 @@ impl AppState {
             bus_history: Mutex::default(),
             was_reached: AtomicBool::default(),
             exposures: Mutex::default(),
-
+            assessments: Default::default(),
+            accounts: Default::default(),
             looks: Arc::default(),
             probes: tokio::sync::Semaphore::new(MAXIMUM_PROBES),
             sign_ons: tokio::sync::Semaphore::new(MAXIMUM_SIGN_ONS),

@@ -52,6 +52,7 @@ pages! {
     NoSuchObject = "0128",
     ObjectInUse = "0129",
     InvalidEvent = "0130",
+    MigrationUnfinished = "0131",
     Unauthenticated = "0201",
     SecretUnavailable = "0202",
     UnsafeBind = "0203",

@@ -37,6 +37,7 @@ pub mod json_text;
 pub mod link;
 pub mod loopback;
 pub mod message;
+pub mod migration;
 pub mod network;
 pub mod node;
 pub mod node_figures;

@@ -5,7 +5,7 @@
 //! 1. [`links`]: background work at the instances, and the steps of a switchover or failover
 //! 2. [`context`]; [`summary`], [`group_list`] and [`clients`], which describe a link
 //! 3. [`readiness`], and the [`plan`] of a move
-//! 4. [`sites`], [`failover_rule`], [`settings_sync`], [`monitor`]
+//! 4. [`sites`], [`failover_rule`], [`settings_sync`], [`monitor`], [`migration`]
 //!
 //! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
 
@@ -14,6 +14,7 @@ pub mod context;
 pub mod failover_rule;
 pub mod group_list;
 pub mod links;
+pub mod migration;
 pub mod monitor;
 pub mod plan;
 pub mod readiness;

@@ -61,9 +61,11 @@ mod releases;
 pub(crate) mod rights;
 mod routes;
 pub(crate) mod send;
+pub(crate) mod survey;
 mod time_search;
 pub(crate) mod topic;
 pub(crate) mod transactions;
+pub(crate) mod undelivered;
 
 /// Interval at which [`Client::close`] checks for sends in flight.
 const CLOSE_STEP: Duration = Duration::from_millis(5);

@@ -15,6 +15,7 @@ pub mod context;
 pub mod event_stream;
 pub mod instance;
 pub mod link;
+pub mod migration;
 pub mod network;
 pub mod rule;
 pub mod site;
@@ -129,6 +130,9 @@ pub enum Command {
     /// Sites: links that are switched together, in stages
     #[command(subcommand)]
     Site(site::SiteCommand),
+    /// Migrations: the checks before and after leaving an instance
+    #[command(subcommand)]
+    Migration(migration::MigrationCommand),
     /// Streams: one source topic to one target topic
     #[command(subcommand)]
     Stream(StreamCommand),

@@ -70,6 +70,7 @@ impl Exit {
             | Code::NoSuchObject
             | Code::TopicMissing => Self::NotFound,
             Code::CannotResolve
+            | Code::MigrationUnfinished
             | Code::RequestTooLarge
             | Code::Unauthenticated
             | Code::NoSuchJoinToken

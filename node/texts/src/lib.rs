@@ -29,7 +29,7 @@ macro_rules! files {
 /// Names and contents of the Chinese catalogs of messages. `words` has phrases that the code makes of single words.
 pub const MESSAGES: &[(&str, &str)] = files!(
     "admin" "api" "bus" "certs" "cluster" "commands" "configuration" "core" "dr" "help" "replication" "rocketmq"
-    "rocketmq-grpc" "rules" "runtime" "secrets" "storage" "targets" "words"
+    "rocketmq-grpc" "rules" "runtime" "secrets" "storage" "targets" "migration" "words"
 );
 
 /// The Chinese catalog of the console, which the browser applies.

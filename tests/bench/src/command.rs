@@ -8,16 +8,17 @@ use causeway_tests::scenario::build;
 use clap::{Args, Parser, Subcommand};
 
 use super::{api, buses, connections, console, node, partitions, regions, rules, takeover, traces, versions};
-use crate::estate;
+use crate::{assessment, estate};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks.md");
 
 /// Arguments of the benchmarks that `all` runs.
-const ALL: [&str; 11] = [
+const ALL: [&str; 12] = [
     "node --messages 500000 --rounds 5",
     "regions",
     "partitions",
     "estate --seconds 15",
+    "assessment",
     "takeover",
     "rules --messages 250000 --rounds 5",
     "connections --rounds 2",
@@ -48,6 +49,8 @@ enum Benchmark {
     Partitions(partitions::Options),
     /// A link with thousands of quiet topics: CPU, memory, load on brokers, time of each operation
     Estate(estate::Options),
+    /// The checks of a migration with thousands of topics: time
+    Assessment(assessment::Options),
     /// A node of three dies: time without copies
     Takeover(takeover::Options),
     /// Filters and transforms: CPU
@@ -87,6 +90,7 @@ impl Benchmark {
             Self::Regions(options) => ("regions", regions::run(options)),
             Self::Partitions(options) => ("partitions", Some(partitions::run(options))),
             Self::Estate(options) => ("estate", Some(estate::run(options))),
+            Self::Assessment(options) => ("assessment", Some(assessment::run(options))),
             Self::Takeover(options) => ("takeover", Some(takeover::run(options))),
             Self::Rules(options) => ("rules", rules::run(options)),
             Self::Connections(options) => ("connections", Some(connections::run(options))),

@@ -1,13 +1,14 @@
 //! Benchmarks. `causeway-bench NAME` measures one thing and writes its part of `docs/benchmarks.md`.
 //!
 //! One module for each name: [`node`], [`regions`], [`partitions`], [`takeover`], [`rules`], [`connections`],
-//! [`estate`], [`traces`], [`api`], [`console`], [`buses`], [`versions`].
+//! [`estate`], [`assessment`], [`traces`], [`api`], [`console`], [`buses`], [`versions`].
 //!
 //! They share [`command`] (arguments), [`arena`] (copies a topic and measures the cost), [`floor`] (the least work that
 //! copies a topic), [`latency`], and [`causeway_tests::measure`].
 
 mod api;
 mod arena;
+mod assessment;
 mod buses;
 mod command;
 mod connections;

@@ -63,6 +63,10 @@ impl World {
                 let [large, behind] = [40, 44].map(|number| orders(number..number + 1).remove(0));
                 java::send(&qingdao.access(), "orders", &[Outgoing { body: vec![b'x'; 100_000], ..large }, behind]);
             }
+            "send a delayed message" => {
+                let properties = vec![("DELAY".to_owned(), "18".to_owned())];
+                java::send(&qingdao.access(), "payments", &[Outgoing { properties, ..orders(0..1).remove(0) }]);
+            }
             "consume" => drop(java::consume(&qingdao.access(), "payments", "billing", "number", Some(40))),
             "raise the limit" => hohhot.admin().set_broker_property(0, "maxMessageSize", "4194304"),
             "change a group" => qingdao.admin().put_group(0, &json!({ "groupName": "billing", "retryMaxTimes": 3 })),

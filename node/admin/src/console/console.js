@@ -23,6 +23,7 @@ const SECTIONS = [
   ["streams", t("Streams"), hasStreams, "./streams.js", "./stream.js", "./stream-form.js"],
   ["links", t("Links"), hasStreams, "./links.js", "./link.js"],
   ["sites", t("Sites"), hasStreams, "./sites.js", "./site.js"],
+  ["migration", t("Migration"), () => mayAll("operator"), "./migration.js"],
   ["event-streams", t("Event streams"), () => mayBuses("viewer"), "./event-streams.js", "./event-streams.js"],
   ["buses", t("Event buses"), () => mayBuses("viewer"), "./buses.js", "./bus.js"],
   ["messages", t("Messages"), () => may("operator"), "./messages.js"],

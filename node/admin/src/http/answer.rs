@@ -180,6 +180,7 @@ pub fn status_of(code: ErrorCode) -> StatusCode {
         | Code::NetworkInUse
         | Code::ObjectInUse
         | Code::ManagedByLink
+        | Code::MigrationUnfinished
         | Code::GroupActive
         | Code::GroupNotSynced
         | Code::CannotSwitch

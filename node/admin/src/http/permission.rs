@@ -10,6 +10,7 @@
 //! | show topics and messages (searches, previews, failures); test an instance | operator | no |
 //! | show sites | viewer | no |
 //! | create, change, switch and delete sites | operator | no |
+//! | assess and finish migrations | operator | yes |
 //! | put events | operator | no |
 //! | show buses and their objects | viewer | or owns buses |
 //! | change and test them; show and replay events; dead letters | operator | or owns buses |
@@ -102,6 +103,7 @@ fn needed(method: &Method, path: &str, is_team: bool) -> Needed {
             true,
             _,
         ) => of_streams(Role::Viewer),
+        ("migrations", false, _) => of_cluster(Role::Operator),
         ("sites", true, _) => of_streams(Role::Viewer),
         ("sites", false, _) => of_streams(Role::Operator),
         ("cluster", true, ["moves"]) => of_streams(Role::Viewer),

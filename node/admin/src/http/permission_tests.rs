@@ -74,6 +74,8 @@ const MATRIX: &[(&str, &str, &str)] = &[
     ("POST", "/v1/links/dr:resume", "nyyn--"),
     ("POST", "/v1/links/dr:verified", "nyyn--"),
     ("DELETE", "/v1/links/dr", "nyyn--"),
+    ("POST", "/v1/migrations/qingdao:assess", "nyynnn"),
+    ("POST", "/v1/migrations/qingdao:finish", "nyynnn"),
     ("GET", "/v1/sites", "yyyyyy"),
     ("POST", "/v1/sites", "nyynyy"),
     ("GET", "/v1/sites/missing/readiness", "------"),

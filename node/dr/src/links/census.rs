@@ -21,7 +21,7 @@ use crate::links::{CONCURRENCY, client_with_masters};
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Every proxy in cluster mode consumes with this group.
-const GROUP_OF_PROXIES: &str = "CID_DefaultHeartBeatSyncerTopic";
+pub(crate) const GROUP_OF_PROXIES: &str = "CID_DefaultHeartBeatSyncerTopic";
 
 /// Setting of a broker that makes all consumers pop whose queues it assigns.
 const REQUEST_MODE: &str = "defaultMessageRequestMode";
@@ -159,7 +159,7 @@ impl Census {
     }
 }
 
-fn kind(group: &ConnectedGroup, is_told_to_pop: bool) -> ClientKind {
+pub(crate) fn kind(group: &ConnectedGroup, is_told_to_pop: bool) -> ClientKind {
     match () {
         () if group.broadcasts => ClientKind::Broadcasting,
         () if group.pulls && group.topics.is_empty() => ClientKind::Assigned,

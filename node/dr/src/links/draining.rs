@@ -109,7 +109,7 @@ async fn pass_deliveries(
 }
 
 /// True for a delayed message that fell due, a committed transaction, a dead letter, and a copy.
-fn is_delivery(record: &Record) -> bool {
+pub(crate) fn is_delivery(record: &Record) -> bool {
     record.sys_flag & sys_flag::TRANSACTION == sys_flag::TRANSACTION_COMMIT
         || ["REAL_TOPIC", "TIMER_OUT_MS", "RETRY_TOPIC", provenance::PROPERTY]
             .iter()

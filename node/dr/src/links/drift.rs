@@ -11,7 +11,7 @@
 pub mod access;
 pub mod accounts;
 pub mod align;
-mod brokers;
+pub(crate) mod brokers;
 pub mod clear_text;
 mod group_selection;
 pub mod groups;

@@ -14,7 +14,7 @@ use crate::wire::code::{request, response};
 use crate::wire::frame::Fields;
 
 /// Every Java client has a producer of this group, for retries.
-const INNER_PRODUCER: &str = "CLIENT_INNER_PRODUCER";
+pub const INNER_PRODUCER: &str = "CLIENT_INNER_PRODUCER";
 
 /// One client at a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +38,7 @@ pub struct ConnectedGroup {
     /// True if the application polls for messages itself.
     pub pulls: bool,
     pub pops: bool,
+    pub filters_by_sql: bool,
 }
 
 impl Client {
@@ -63,6 +64,8 @@ impl Client {
             broadcasts: text(&body, "messageModel") == "BROADCASTING",
             pulls: text(&body, "consumeType") == "CONSUME_ACTIVELY",
             pops: text(&body, "consumeType") == "CONSUME_POP",
+            filters_by_sql: members(body.get("subscriptionTable"))
+                .any(|(_, one)| text(one, "expressionType") == "SQL92"),
         })
     }
 
@@ -94,7 +97,7 @@ fn text<'a>(object: &'a Value, name: &str) -> &'a str {
     object.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn clients(list: Option<&Value>, address: &str) -> Vec<Connected> {
+pub(super) fn clients(list: Option<&Value>, address: &str) -> Vec<Connected> {
     let client = |entry: &Value| Connected {
         id: cap(text(entry, "clientId")),
         ip: ip(text(entry, address)),

@@ -14,7 +14,7 @@ use crate::wire::code::request;
 use crate::wire::frame::Fields;
 
 /// Topic that holds messages with a delay level: level 1 in queue 0, and so on. From Apache's `TopicValidator`.
-const DELAY_LEVEL_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
+pub(super) const DELAY_LEVEL_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 
 /// Number of delay levels by default.
 const USUAL_LEVELS: u32 = 18;
@@ -80,7 +80,7 @@ impl Client {
 }
 
 /// Next offset of each delay level's queue.
-fn next_offsets(body: &Value) -> BTreeMap<u32, i64> {
+pub(super) fn next_offsets(body: &Value) -> BTreeMap<u32, i64> {
     let levels = body.get("offsetTable").and_then(Value::as_object);
     let queues = levels.into_iter().flatten().filter_map(|(level, next)| {
         let queue = level.parse::<u32>().ok()?.checked_sub(1)?;

@@ -161,7 +161,12 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
             return Ok(Exit::Failed);
         }
         for (kind, name) in &all {
-            session.api.delete(&kind.path(name))?;
+            let answer = session.api.delete(&kind.path(name))?;
+            let effects = answer.get("effects").and_then(|effects| effects.as_array()).into_iter().flatten();
+            for warning in effects.filter_map(|effect| effect.as_str()).filter(|effect| effect.starts_with("warning:"))
+            {
+                session.screen.remark(warning);
+            }
             if is_for_people {
                 session.screen.line(format!("{} {name} deleted", kind.word()));
             }

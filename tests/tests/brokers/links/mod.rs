@@ -6,6 +6,7 @@ mod delayed;
 mod drift;
 mod drills;
 mod failover_rule;
+mod finish;
 mod follow;
 mod groups;
 mod ledger;

@@ -45,15 +45,15 @@ const SETTINGS: [(&str, Needs, &str); 18] = [
 ];
 
 /// Switches of access control 1.0 and 2.0.
-const ACCESS: [&str; 2] = ["aclEnable", "authenticationEnabled"];
+pub(crate) const ACCESS: [&str; 2] = ["aclEnable", "authenticationEnabled"];
 
 /// Names of the settings to read.
-pub(super) fn names() -> Vec<&'static str> {
+pub(crate) fn names() -> Vec<&'static str> {
     SETTINGS.into_iter().map(|(name, ..)| name).chain([ALLOWS_MIXED]).collect()
 }
 
 /// Settings in which a broker of the standby offers less than every broker of the primary. They concern all topics.
-pub(super) fn differences(primary: &[BrokerSettings], standby: &[BrokerSettings]) -> Vec<Difference> {
+pub(crate) fn differences(primary: &[BrokerSettings], standby: &[BrokerSettings]) -> Vec<Difference> {
     // Applications that sign at the primary can do so with either version of access control.
     let checks = |broker: &BrokerSettings| ACCESS.iter().any(|name| broker.get(name).is_some_and(|is| is == "true"));
     let compared = SETTINGS.into_iter().filter(|(name, ..)| !(ACCESS.contains(name) && primary.iter().any(checks)));

@@ -29,7 +29,7 @@ pub async fn exposed(instances: &Arc<ClientPool>, view: &State, link: &Link) -> 
 }
 
 /// A configured network counts as safe: the operator has chosen that route.
-fn is_exposed<'a>(spec: &InstanceSpec, mut masters: impl Iterator<Item = &'a str>) -> bool {
+pub(crate) fn is_exposed<'a>(spec: &InstanceSpec, mut masters: impl Iterator<Item = &'a str>) -> bool {
     spec.tls.is_none() && spec.network.is_none() && masters.any(|master| !is_here(master))
 }
 
