@@ -4,7 +4,8 @@
 //! count: topics that are closed to producers, and more queues than needed. [`topics`] and [`groups`] compare settings
 //! and are pure; [`align`] applies the changes that cannot do harm. [`access`] does the same for users and their rights
 //! ([`users`], [`policies`], [`resources`]), only on request; [`clear_text`] checks first that their passwords cannot
-//! be read in transit. For a primary of 4.x, [`accounts`] translates its users, and `traffic` finds the types of topics.
+//! be read in transit. For a primary of 4.x, [`accounts`] translates its users, and `traffic` finds the types of
+//! topics.
 //!
 //! Every node checks periodically and records on the [`LinkBoard`] since when a setting differs.
 

@@ -24,7 +24,7 @@ const NEWEST: i64 = 256;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A result is kept this many times as long as it took, which limits the load on the broker.
-const REST: u32 = 10;
+const REST: u32 = 3;
 
 /// Full names of topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

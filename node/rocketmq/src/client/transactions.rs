@@ -36,7 +36,8 @@ pub struct OpenTransactions {
 
 impl Client {
     /// Open transactions at a broker's master; `None` if it does not permit reading them. Brokers of 5.x record a
-    /// decision up to three seconds late, and it counts as open until then.
+    /// decision up to three seconds late, and it counts as open until then. At those of 4.x it counts until their
+    /// next check, by default for up to a minute.
     ///
     /// # Errors
     /// [`Error`] if the broker does not respond.
@@ -50,7 +51,10 @@ impl Client {
         let unchecked = self.unchecked(&halves).await?;
         let mut tally = Tally::default();
         if !unchecked.is_empty() {
-            self.read_into(&mut tally, &decisions, self.unchecked(&decisions).await?).await?;
+            // Brokers of 4.x store decisions without creating their topic, and so do not serve them.
+            if self.broker_release(broker).await?.is_none_or(|release| release.major() > 4) {
+                self.read_into(&mut tally, &decisions, self.unchecked(&decisions).await?).await?;
+            }
             self.read_into(&mut tally, &halves, unchecked).await?;
         }
         Ok(tally.open)

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use causeway_core::topic::Endpoint;
 use causeway_replication::message_kinds::{Kinds, sample, waiting_kinds};
-use causeway_rocketmq::{Client, Error};
+use causeway_rocketmq::{Capability, Client, Error};
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// True if the broker is known to have no types of topics.
 pub(super) async fn lacks_types(client: &Client, broker: &str) -> bool {
-    matches!(client.broker_limits(broker).await, Ok(Some(limits)) if limits.flush.is_some() && limits.timers.is_none())
+    client.broker_lacks(broker, Capability::TopicTypes).await == Ok(true)
 }
 
 /// Type of the topic's messages, if only one kind is seen. A failure does not keep the topic from being copied.

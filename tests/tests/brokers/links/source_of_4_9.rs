@@ -4,7 +4,7 @@
 use causeway_core::format::time;
 use causeway_core::ids::Timestamp;
 use causeway_rocketmq::{Client, ClientSettings};
-use causeway_tests::brokers::Version;
+use causeway_tests::brokers::{ClusterSettings, Version};
 use causeway_tests::checker::dump::Message;
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java::{self, Numbered, Outgoing};
@@ -23,7 +23,9 @@ const BATCHES: [(u64, u64, usize); 3] = [(0, 10, 1), (10, 40, 40), (50, 10, 1)];
 
 #[test]
 fn brokers_of_4_9_find_times_and_count_delayed_messages() {
-    let mut fixture = Fixture::with_timers(Version::V4_9_7, Version::V5_5_0);
+    // The queue of half messages can be read after the first check of transactions.
+    let source = ClusterSettings::new(Version::V4_9_7).property("transactionCheckInterval", "3000");
+    let mut fixture = Fixture::with(source, ClusterSettings::with_timers(Version::V5_5_0));
     fixture.source.admin().create_topic("batches", 1);
     for (first, messages, batch) in BATCHES {
         let numbered = Numbered { first, batch, ..Numbered::new(messages) };
@@ -136,7 +138,7 @@ fn give_topics_their_types(fixture: &mut Fixture) {
         let mut found = Runtime::new().unwrap().block_on(read).unwrap().unwrap();
         found[0].settings.attributes.remove("message.type").unwrap_or_default()
     };
-    assert_eq!(topics.map(|(topic, _)| type_of(topic)), ["DELAY", "TRANSACTION", "FIFO", "", "DELAY"]);
+    assert_eq!(topics.map(|(topic, _)| type_of(topic)), ["DELAY", "TRANSACTION", "FIFO", "NORMAL", "DELAY"]);
     let drift = |count: usize| {
         let has_them = |drift: &Value| drift.to_string().matches("\"message.type\"").count() == count;
         wait(&fixture.node, "/v1/links/typed/drift", "types that differ", has_them).to_string()

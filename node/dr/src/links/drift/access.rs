@@ -11,7 +11,9 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
-use causeway_rocketmq::{AccessEntry, Accounts, BrokerUser, Class, Client, Error, ListedAccounts, Password};
+use causeway_rocketmq::{
+    AccessEntry, Accounts, BrokerUser, Capability, Class, Client, Error, ListedAccounts, Password,
+};
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::links::drift::accounts::{self, Members};
@@ -71,7 +73,9 @@ pub(super) async fn compare(
                 format!("the primary {} has access control 2.0 and tells its users: omit --acl-file", link.primary);
             return Err(RequestError { code: ErrorCode::InvalidRequest, why });
         }
-        (Err(_), Some(file)) => vec![file.clone()],
+        (Err(_), Some(file)) => {
+            vec![as_enforced(file.clone(), (&ends.source, &link.primary), &ends.source_brokers).await?]
+        }
         (Err(_), None) => listed((&ends.source, &link.primary), &ends.source_brokers).await?,
     };
     let there = tables((&ends.target, link.standby()), &ends.target_brokers).await?;
@@ -111,6 +115,22 @@ pub(super) async fn compare(
         differences.extend(rights.differences());
     }
     Ok((differences, there))
+}
+
+/// Removes default rights if a broker ignores them.
+async fn as_enforced(
+    mut file: Accounts,
+    (client, instance): (&Client, &Name),
+    brokers: &[Arc<str>],
+) -> Result<Accounts, RequestError> {
+    for broker in brokers {
+        if client.broker_lacks(broker, Capability::DefaultRights).await.map_err(unreported(instance))? {
+            for account in file.users.values_mut() {
+                (account.default_topic_right, account.default_group_right) = (None, None);
+            }
+        }
+    }
+    Ok(file)
 }
 
 /// Accounts of each broker of an instance with access control 1.0.
