@@ -1,3 +1,4 @@
+import java.io.FileOutputStream;
 import java.io.PrintStream;
 import java.net.InetSocketAddress;
 import java.net.SocketAddress;
@@ -11,12 +12,15 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -26,13 +30,17 @@ import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageDecoder;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * An application with every kind of producer and consumer, all with default settings. With the client of 4.9 it neither
  * pops nor recalls.
  *
  * <p>Arguments: name servers, ledger, seconds for which transactions stay open, `4` or `5` for the client. The ledger
- * is described in src/soak/ledger/book.rs. Sending ends when the file LEDGER.stop exists.
+ * is described in src/soak/ledger/book.rs. Sending ends when the file LEDGER.stop exists. An existing ledger is continued.
+ *
+ * <p>Environment: ACCESS_KEY and SECRET_KEY for access control. With DELAY_LEVEL, timed messages have that level in place
+ * of a timer, and ordered ones have a sharding key.
  */
 public final class Ledger {
     private static final List<String> TOPICS = List.of("plain", "ordered", "transactional", "retried", "timed");
@@ -40,6 +48,9 @@ public final class Ledger {
     private static final int QUEUES = 4;
     private static final int WARM_UP = -1;
     private static final int FOREIGN = -2;
+    private static final String DELAY_LEVEL = System.getenv("DELAY_LEVEL");
+    private static final RPCHook SIGNER = System.getenv("ACCESS_KEY") == null ? null
+        : new AclClientRPCHook(new SessionCredentials(System.getenv("ACCESS_KEY"), System.getenv("SECRET_KEY")));
 
     /** Queues from which each group has received. */
     private static final Map<String, Set<String>> STARTED = new ConcurrentHashMap<>();
@@ -47,6 +58,7 @@ public final class Ledger {
     private static PrintStream ledger;
     private static Path stop;
     private static boolean isFive;
+    private static int firstNumber;
 
     private Ledger() {
     }
@@ -56,14 +68,16 @@ public final class Ledger {
         stop = Path.of(args[1] + ".stop");
         isFive = args[3].equals("5");
         thread(() -> {
-            ledger = new PrintStream(args[1]);
+            ledger = new PrintStream(new FileOutputStream(args[1], true));
+            // Higher than every number of an earlier run.
+            firstNumber = Files.readAllLines(Path.of(args[1])).size();
             run(Long.parseLong(args[2]) * 1000);
             return null;
         });
     }
 
     private static void run(long openMillis) throws Exception {
-        DefaultMQProducer first = new DefaultMQProducer("warm-up");
+        DefaultMQProducer first = new DefaultMQProducer("warm-up", SIGNER);
         first.start();
         // The first requests of a JVM can time out on a busy machine.
         while (attempt(() -> first.send(message("plain", WARM_UP))) == null) {
@@ -105,7 +119,7 @@ public final class Ledger {
         // The package of this type differs between the clients.
         broadcasting.setMessageModel(Enum.valueOf(broadcasting.getMessageModel().getDeclaringClass(), "BROADCASTING"));
         broadcasting.start();
-        DefaultLitePullConsumer assigned = new DefaultLitePullConsumer("assigned");
+        DefaultLitePullConsumer assigned = new DefaultLitePullConsumer("assigned", SIGNER);
         STARTED.put("assigned", ConcurrentHashMap.newKeySet());
         // It shares its routes with a producer, which refreshes them.
         assigned.setInstanceName("plain");
@@ -120,7 +134,7 @@ public final class Ledger {
 
     private static DefaultMQPushConsumer consumer(String group, String topic) throws Exception {
         STARTED.putIfAbsent(group, ConcurrentHashMap.newKeySet());
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, SIGNER, new AllocateMessageQueueAveragely());
         consumer.subscribe(topic, "*");
         if (group.equals("ordered")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
@@ -148,13 +162,13 @@ public final class Ledger {
     }
 
     private static Void produce(String topic, long openMillis) throws Exception {
-        DefaultMQProducer producer =
-            topic.equals("transactional") ? transactional(openMillis) : new DefaultMQProducer(topic + "-producer");
+        DefaultMQProducer producer = topic.equals("transactional") ? transactional(openMillis)
+            : new DefaultMQProducer(topic + "-producer", SIGNER);
         if (topic.equals("plain")) {
             producer.setInstanceName("plain");
         }
         producer.start();
-        for (int next = 0; !Files.exists(stop); next++) {
+        for (int next = firstNumber; !Files.exists(stop); next++) {
             int number = next;
             SendResult sent = attempt(() -> send(producer, message(topic, number)));
             if (sent == null) {
@@ -175,11 +189,15 @@ public final class Ledger {
     private static SendResult send(DefaultMQProducer producer, Message message) throws Exception {
         switch (message.getTopic()) {
             case "ordered":
+                if (DELAY_LEVEL != null) {
+                    message.getProperties().put("__SHARDINGKEY", "key-" + number(message) % KEYS);
+                }
                 return producer.send(message, (all, sent, none) -> all.get(number(sent) % KEYS % all.size()), null);
             case "transactional":
                 return producer.sendMessageInTransaction(message, null);
             case "timed":
-                message.getProperties().put("TIMER_DELAY_SEC", "20");
+                message.getProperties()
+                    .putAll(DELAY_LEVEL == null ? Map.of("TIMER_DELAY_SEC", "20") : Map.of("DELAY", DELAY_LEVEL));
                 return producer.send(message);
             default:
                 return producer.send(message);
@@ -194,7 +212,7 @@ public final class Ledger {
 
     /** Odd numbers are rolled back. Two of three transactions stay open, and are decided when the broker checks. */
     private static DefaultMQProducer transactional(long openMillis) {
-        TransactionMQProducer producer = new TransactionMQProducer("transactional-producer");
+        TransactionMQProducer producer = new TransactionMQProducer("transactional-producer", SIGNER);
         producer.setTransactionListener(new TransactionListener() {
             @Override
             public LocalTransactionState executeLocalTransaction(Message message, Object none) {

@@ -16,7 +16,7 @@ use self::plan::{CHECK_SECONDS, announced};
 use super::follow::application::java;
 use super::follow::regions::{Move, Moved, Regions, TIMEOUT};
 use super::links::fixture::now;
-use crate::brokers::{ClusterSettings, Version, broker_jars, client_jars};
+use crate::brokers::{Access, ClusterSettings, Version, broker_jars, client_jars};
 use crate::process::Process;
 use crate::scenario::markdown::{Table, grouped};
 use crate::scenario::node::Node;
@@ -58,15 +58,38 @@ pub fn regions(node: &Node) -> Regions {
 impl Ledger {
     /// Returns when every group has consumed.
     pub fn start(name_servers: &[String], folder: &Path, settings: Settings) -> Self {
+        let mut ledger = Self::launch(name_servers, folder, settings, &[]);
+        ledger.wait(|book, group| book.entries('C', group).next().is_none().then(|| "has not started".to_owned()));
+        ledger
+    }
+
+    /// Starts the application as written for 4.x, with a delay level. Continues a ledger that the folder has.
+    pub fn start_of_4(access: &Access, folder: &Path, delay_level: u8) -> Self {
+        // Offsets of the broadcasting consumer belong to one cluster.
+        let _ = std::fs::remove_dir_all(folder.join(".rocketmq_offsets"));
+        let (level, began) = (delay_level.to_string(), now());
+        let mut environment = vec![("DELAY_LEVEL", level.as_str())];
+        if let Some(user) = &access.credentials {
+            environment.extend([("ACCESS_KEY", user.access_key.as_str()), ("SECRET_KEY", &user.secret_key)]);
+        }
+        let mut ledger =
+            Self::launch(&access.name_servers, folder, Settings { is_old: true, open_seconds: 10 }, &environment);
+        ledger.wait(|book, topic| {
+            let sent = book.entries('S', topic).filter(|entry| entry.at > began).count();
+            (TOPICS.contains(&topic) && sent < 6).then(|| "is not sent to".to_owned())
+        });
+        ledger
+    }
+
+    fn launch(name_servers: &[String], folder: &Path, settings: Settings, environment: &[(&str, &str)]) -> Self {
         let (version, jars) = if settings.is_old { ("4", broker_jars(Version::V4_9_7)) } else { ("5", client_jars()) };
         let (mut command, path) = (java(&format!("ledger-{version}"), SOURCE, &jars, folder), folder.join("ledger"));
         command.arg(name_servers.join(";")).arg(&path).args([&settings.open_seconds.to_string(), version]);
+        command.envs(environment.iter().copied());
         let process = Process::start("ledger", command, &path.with_extension("log"));
         let groups = TOPICS.into_iter().chain(["broadcasting", "assigned"]);
         let groups: Vec<_> = groups.chain((!settings.is_old).then_some("popping")).collect();
-        let mut ledger = Self { process, path, settings, groups };
-        ledger.wait(|book, group| book.entries('C', group).next().is_none().then(|| "has not started".to_owned()));
-        ledger
+        Self { process, path, settings, groups }
     }
 
     pub fn book(&self) -> Book {
@@ -137,7 +160,9 @@ impl Ledger {
     pub fn finish(&mut self) {
         std::fs::write(self.path.with_extension("stop"), "").unwrap();
         self.wait(|book, _| book.entries('E', "-").next().is_none().then(|| "still gets messages".to_owned()));
-        sleep(RECALLED);
+        if !self.settings.is_old {
+            sleep(RECALLED);
+        }
         self.wait_consumed(&(0..now()));
     }
 

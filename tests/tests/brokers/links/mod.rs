@@ -11,6 +11,7 @@ mod follow;
 mod groups;
 mod ledger;
 mod lost_region;
+mod migration;
 mod old_releases;
 mod pops;
 mod queues;
