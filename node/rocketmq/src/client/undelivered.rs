@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::delayed::{DELAY_LEVEL_TOPIC, next_offsets};
 use super::index::UNIQUE_KEY;
 use super::pull::{Pull, PullRequest};
-use super::{Client, body_json, queue_fields};
+use super::{Client, body_json};
 use crate::error::Error;
 use crate::route::Queue;
 use crate::wire::code::request;
@@ -58,15 +58,15 @@ impl Client {
             let waiting = delivered.get(&queue.id).copied().unwrap_or(0).max(first)..end;
             let delay = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
             let mut unread = u64::try_from(end.saturating_sub(waiting.start)).unwrap_or(0);
+            let mut last_due = None;
             let note = |record: &Record| {
-                let due = record.store_timestamp.saturating_add(delay);
-                found.entry(text(record, "REAL_TOPIC")).or_default().add(1, Some(due));
+                last_due = Some(record.store_timestamp.saturating_add(delay));
+                found.entry(text(record, "REAL_TOPIC")).or_default().add(1, last_due);
                 unread = unread.saturating_sub(1);
             };
             if_readable(client.read_newest(queue, waiting, MAXIMUM_READ, note).await)?;
             if unread > 0 {
-                let due = client.due_by_index(queue, end.saturating_sub(1)).await;
-                found.entry(None).or_default().add(unread, due.or(Some(now_ms.saturating_add(delay))));
+                found.entry(None).or_default().add(unread, last_due.or(Some(now_ms.saturating_add(delay))));
             }
         }
         if limits.timers == Some(true) {
@@ -102,15 +102,6 @@ impl Client {
             offset = next;
         }
         Ok(())
-    }
-
-    /// The index of a delay level has the due time in place of the tag's hash. It needs no readable topic.
-    async fn due_by_index(&self, queue: &Queue, offset: i64) -> Option<i64> {
-        let mut fields = queue_fields(queue);
-        fields.push("index", offset);
-        fields.push("count", 1_u32);
-        let (master, answer) = self.ask_master_named(&queue.broker, request::QUERY_CONSUME_QUEUE, fields).await.ok()?;
-        body_json(&master, &answer).ok()?.pointer("/queueData/0/tagsCode")?.as_i64().filter(|time| *time > 0)
     }
 
     /// The broker's counters lack the newest timers and all times, so the newest messages are read as well.

@@ -57,8 +57,6 @@ pub mod request {
     pub const GET_ALL_PRODUCER_INFO: i32 = RequestCode::GetAllProducerInfo.to_i32();
     /// Producers of one group.
     pub const GET_PRODUCER_CONNECTION_LIST: i32 = RequestCode::GetProducerConnectionList.to_i32();
-    /// Entries of the index of a queue.
-    pub const QUERY_CONSUME_QUEUE: i32 = RequestCode::QueryConsumeQueue.to_i32();
     /// One counter of a broker.
     pub const VIEW_BROKER_STATS_DATA: i32 = RequestCode::ViewBrokerStatsData.to_i32();
     /// Groups that a broker tells to pop.
@@ -129,7 +127,6 @@ pub mod request {
         GET_CONSUMER_CONNECTION_LIST,
         GET_ALL_PRODUCER_INFO,
         GET_PRODUCER_CONNECTION_LIST,
-        QUERY_CONSUME_QUEUE,
         VIEW_BROKER_STATS_DATA,
         GET_ALL_MESSAGE_REQUEST_MODE,
         DELETE_SUBSCRIPTIONGROUP,
