@@ -3,14 +3,16 @@
 const os = require("node:os");
 const path = require("node:path");
 const { run, settings } = require("./harness.js");
+const { linkWithStandby, failoverAndBack } = require("./links.js");
 const { User } = require("./user.js");
 
 const JOURNEYS = {
   ...require("./streams.js"),
   ...require("./buses.js"),
-  ...require("./links.js"),
-  ...require("./sites.js"),
+  linkWithStandby,
   ...require("./migration.js"),
+  failoverAndBack,
+  ...require("./sites.js"),
   ...require("./people.js"),
 };
 
