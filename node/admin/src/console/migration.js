@@ -127,7 +127,7 @@ function assessment(found) {
       [t("Topics"), format.count(found.topics.length)],
       [t("Consumer groups"), format.count(found.groups.length)],
       [t("Estimated size"), format.bytes(found.size_bytes)],
-      [t("Time to copy"), format.duration(found.copy_seconds), t("{}/s", format.bytes(found.bytes_per_second))],
+      [t("Time to copy"), format.duration(found.copy_seconds), `${format.bytes(found.bytes_per_second)}/s`],
       [t("Users"), found.users && few(found.users)],
     ),
     section(
