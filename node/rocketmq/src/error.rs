@@ -250,6 +250,8 @@ pub fn cap(text: &str) -> String {
 pub(crate) fn classify(code: i32, remark: &str) -> Class {
     match code {
         response::SYSTEM_ERROR if remark.starts_with(ACL_EXCEPTION) => classify_acl(remark),
+        response::SYSTEM_ERROR if remark.contains(UNSIGNED) => Class::Authentication,
+        response::SYSTEM_ERROR if remark.contains(NO_RIGHTS_LISTED) => Class::NoPermission,
         // Proxies use this code when their own access control refuses, before they ask a broker.
         response::SYSTEM_ERROR if is_stranger(remark) => Class::Authentication,
         response::SYSTEM_ERROR if remark.starts_with("User:") && remark.contains(" has no permission to access ") => {
@@ -287,6 +289,11 @@ const FLOW_CONTROL: i32 = 215;
 /// Start of the remark of a 4.9 broker whose access control refused the request before executing it.
 pub(crate) const ACL_EXCEPTION: &str = "org.apache.rocketmq.acl.common.AclException";
 
+/// Places where access control of 4.4.0 throws a `NullPointerException`: for a request without any field, and for an
+/// account that names no topic or group.
+const UNSIGNED: &str = "acl.plain.PlainAccessValidator.parse(";
+pub(crate) const NO_RIGHTS_LISTED: &str = "acl.plain.PlainPermissionLoader.checkPerm(";
+
 fn classify_acl(remark: &str) -> Class {
     let authentication =
         ["Check signature failed", "No acl config for", "No accessKey is configured", "No PlainAccess"];
@@ -315,6 +322,8 @@ mod tests {
             ),
             (1, "org.apache.rocketmq.acl.common.AclException: No default permission for topic", Class::NoPermission),
             (1, "java.lang.NullPointerException, AclException", Class::Other),
+            (1, "NullPointerException, rocketmq.acl.plain.PlainAccessValidator.parse(", Class::Authentication),
+            (1, "NullPointerException, rocketmq.acl.plain.PlainPermissionLoader.checkPerm(", Class::NoPermission),
             (1, "queueId[99] is illegal, topic:[t]", Class::InvalidParameter),
             (1, "check signature failed.", Class::Authentication),
             (1, "User:app has no permission to access Topic:t from 127.0.0.1", Class::NoPermission),

@@ -30,6 +30,8 @@ pub enum Capability {
     AccessControl1,
     AccessControl2,
     Recall,
+    OpenLists,
+    ReadableRetries,
 }
 
 struct Row {
@@ -39,7 +41,7 @@ struct Row {
 }
 
 impl Capability {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         Self::DefaultRights,
         Self::Ipv6,
         Self::ListsAccounts,
@@ -58,6 +60,8 @@ impl Capability {
         Self::AccessControl1,
         Self::AccessControl2,
         Self::Recall,
+        Self::OpenLists,
+        Self::ReadableRetries,
     ];
 
     const fn row(self) -> Row {
@@ -155,6 +159,18 @@ impl Capability {
                 name: "recall of timed messages",
                 without: "timed messages cannot be recalled",
             },
+            Self::OpenLists => Row {
+                since: Release::new(4, 4, 0),
+                name: "lists without a right of their own",
+                without: "with access control, links and --consumer-group need LIST on all topics and groups, and \
+                          GET on the cluster",
+            },
+            Self::ReadableRetries => Row {
+                since: Release::new(4, 4, 0),
+                name: "readable retries",
+                without: "with access control, retries cannot be read: a failover repeats finished ones, and \
+                          offsets of popping groups are not synced once one of them retries",
+            },
         }
     }
 
@@ -168,6 +184,7 @@ impl Capability {
         match self {
             Self::ListsAccounts => &[Release(4, 9, 8), Release(5, 2, 0)],
             Self::AccessControl1 => &[Release(5, 3, 3)],
+            Self::OpenLists | Self::ReadableRetries => &[Release(5, 5, 1)],
             _ => &[],
         }
     }

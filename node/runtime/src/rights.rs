@@ -63,8 +63,17 @@ pub const USERS: Needs = Needs {
     ..NONE
 };
 
+/// In addition, on all topics and groups. Earlier releases show their tables to every user.
+pub const LISTS: Needs = Needs {
+    usage: "a link or `--consumer-group`, from RocketMQ 5.5.1 on",
+    topics: &[Action::List],
+    groups: &[Action::List],
+    cluster: &[Action::Get],
+    ..NONE
+};
+
 /// The table, in the order of the guide.
-pub const ALL: [Needs; 7] = [SOURCE, TARGET, CREATION, PROGRESS, LINK, DRILL, USERS];
+pub const ALL: [Needs; 8] = [SOURCE, TARGET, CREATION, PROGRESS, LINK, DRILL, USERS, LISTS];
 
 impl Needs {
     /// Rights for one topic, without those on groups of applications.
@@ -72,6 +81,12 @@ impl Needs {
     pub fn for_topic(&self, topic: &str) -> Vec<Right> {
         let topic = on(Resource::Topic(topic.to_owned()), self.topics);
         topic.chain(on(Resource::Group(CONSUMER_GROUP.to_owned()), self.own_group)).collect()
+    }
+
+    /// Rights for all topics and groups, and the cluster.
+    #[must_use]
+    pub fn for_all(&self) -> Vec<Right> {
+        [self.for_topic("*"), self.for_group("*"), on(Resource::Cluster, self.cluster).collect()].concat()
     }
 
     /// Rights for one consumer group of an application.

@@ -1,4 +1,4 @@
-//! Refuses brokers that are too old, and tells the limits of old ones beforehand.
+//! Refuses brokers that are too old, and tells the limits of the others beforehand.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,6 +55,7 @@ pub(crate) async fn limits(client: &Client, broker: &str) -> Result<Vec<(Capabil
     for capability in release.lacks() {
         let matters = match capability {
             Capability::DefaultRights => may_be_on("aclEnable").await?,
+            Capability::ReadableRetries => may_be_on("authorizationEnabled").await?,
             Capability::DledgerBatches => may_be_on("enableDLegerCommitLog").await?,
             Capability::ReadableDelays => client.hides_delayed_messages(broker).await?,
             Capability::ReadableDeadLetters
@@ -63,7 +64,7 @@ pub(crate) async fn limits(client: &Client, broker: &str) -> Result<Vec<(Capabil
             | Capability::BodyLimit => true,
             _ => false,
         };
-        found.extend(matters.then(|| (capability, format!("with RocketMQ {release}, {}", capability.without()))));
+        found.extend(matters.then(|| (capability, format!("in RocketMQ {release}, {}", capability.without()))));
     }
     Ok(found)
 }

@@ -8,7 +8,7 @@ use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_rocketmq::{Class, Client, Right};
 use causeway_runtime::group_names::{GroupNames, is_kept};
-use causeway_runtime::rights::LINK;
+use causeway_runtime::rights::{LINK, LISTS};
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -46,7 +46,7 @@ async fn warning(
     let groups = groups(&client, link, &GroupNames::of(Some(spec))).await;
     let on_topics = topics.into_iter().flat_map(|topic| LINK.for_topic(topic));
     let on_groups = groups.iter().flat_map(|group| LINK.for_group(group));
-    let needed: BTreeSet<Right> = on_topics.chain(on_groups).collect();
+    let needed: BTreeSet<Right> = on_topics.chain(on_groups).chain(LISTS.for_all()).collect();
     let missing = rights::missing(&client, &Vec::from_iter(needed)).await;
     client.close().await;
     match missing {

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::broker::if_supported;
 use super::{Client, body_json};
-use crate::error::Error;
+use crate::error::{Class, Error};
 use crate::release::Capability;
 use crate::route::Queue;
 use crate::wire::code::request;
@@ -40,7 +40,8 @@ impl Client {
             counts.spawn(async move { client.waiting_in(&queue, next).await });
         }
         // Without a timer wheel, the broker answers with an error.
-        let mut waiting = if limits.timers == Some(false) { 0 } else { self.waiting_timers(broker).await? };
+        let timers = if limits.timers == Some(false) { Ok(0) } else { self.waiting_timers(broker).await };
+        let Some(mut waiting) = if_supported(timers)? else { return Ok(None) };
         while let Some(count) = counts.join_next().await {
             // Only the end of the runtime cancels a count.
             let Some(count) = if_supported(count.unwrap_or(Err(Error::Closed)))? else { return Ok(None) };
@@ -74,7 +75,10 @@ impl Client {
     /// 0 for brokers before RocketMQ 5.
     async fn waiting_timers(&self, broker: &str) -> Result<u64, Error> {
         let asked = self.ask_master_named(broker, request::GET_TIMER_METRICS, Fields::new()).await;
-        let Some((master, answer)) = if_supported(asked)? else { return Ok(0) };
+        let (master, answer) = match asked {
+            Err(error) if error.class() == Some(Class::NotSupported) => return Ok(0),
+            asked => asked?,
+        };
         Ok(if answer.body.is_empty() { 0 } else { timers(&body_json(&master, &answer)?) })
     }
 }

@@ -11,7 +11,7 @@ use super::Client;
 use super::group::RETRY_TOPIC;
 use super::send::NO_DEFAULT_TOPIC;
 use super::topic::TopicSettings;
-use crate::error::{ACL_EXCEPTION, Class, Error};
+use crate::error::{ACL_EXCEPTION, Class, Error, NO_RIGHTS_LISTED};
 use crate::wire::code::request;
 use crate::wire::frame::Fields;
 
@@ -37,6 +37,8 @@ pub enum Action {
     Create,
     Update,
     Delete,
+    /// Of all topics or groups. Checked from RocketMQ 5.5.1 on.
+    List,
 }
 
 /// Object of an action.
@@ -45,6 +47,7 @@ pub enum Resource {
     Topic(String),
     /// A consumer group, with the topic of its retries.
     Group(String),
+    Cluster,
 }
 
 /// Permission to do something.
@@ -71,6 +74,7 @@ impl fmt::Display for Action {
             Self::Create => "CREATE",
             Self::Update => "UPDATE",
             Self::Delete => "DELETE",
+            Self::List => "LIST",
         })
     }
 }
@@ -80,6 +84,7 @@ impl fmt::Display for Resource {
         match self {
             Self::Topic(name) => write!(formatter, "topic {name}"),
             Self::Group(name) => write!(formatter, "group {name}"),
+            Self::Cluster => formatter.write_str("the cluster"),
         }
     }
 }
@@ -99,6 +104,7 @@ impl Resource {
         match self {
             Self::Topic(name) => name.clone(),
             Self::Group(name) => format!("{RETRY_TOPIC}{name}"),
+            Self::Cluster => String::new(),
         }
     }
 }
@@ -125,7 +131,12 @@ impl Client {
     /// Remark with which a broker denies a right; `None` if it permits it.
     async fn denial(&self, broker: &str, right: &Right) -> Result<Option<String>, Error> {
         let topic = right.resource.topic();
+        let read = |code| self.ask_denial(broker, code, Fields::new());
         match (right.action, &right.resource) {
+            (Action::Get, Resource::Cluster) => read(request::GET_BROKER_CONFIG).await,
+            (_, Resource::Cluster) => Ok(None),
+            (Action::List, Resource::Topic(_)) => read(request::GET_ALL_TOPIC_CONFIG).await,
+            (Action::List, Resource::Group(_)) => read(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await,
             // Brokers create a missing topic of retries for any send.
             (Action::Pub, Resource::Topic(_)) if !topic.starts_with(RETRY_TOPIC) => {
                 let group = &self.inner.settings.producer_group;
@@ -192,7 +203,7 @@ impl Client {
 
 /// True if access control refused the request. Brokers use the same code for topics and groups that are closed.
 fn is_denial(remark: &str) -> bool {
-    remark.starts_with(ACL_EXCEPTION) || remark.contains(DENIED) || remark.contains(UNREADABLE)
+    remark.starts_with(ACL_EXCEPTION) || [DENIED, UNREADABLE, NO_RIGHTS_LISTED].iter().any(|text| remark.contains(text))
 }
 
 /// Header of a message for a queue that the topic does not have. The message has no body either.

@@ -250,10 +250,14 @@ impl Client {
 
     /// Settings of the given topics on a broker's master. Many are read in one request.
     pub async fn topics_on(&self, broker: &str, topics: &[String]) -> Result<BTreeMap<String, TopicSettings>, Error> {
-        if topics.len() <= SINGLE_READS {
-            return self.settings_of(&self.master_named(broker).await?, topics).await;
+        if topics.len() > SINGLE_READS {
+            match self.topic_table(broker, &topics.iter().map(String::as_str).collect()).await {
+                // From 5.5.1 on, the table needs a right of its own.
+                Err(error) if error.class() == Some(Class::NoPermission) => {}
+                table => return Ok(table?.topics),
+            }
         }
-        Ok(self.topic_table(broker, &topics.iter().map(String::as_str).collect()).await?.topics)
+        self.settings_of(&self.master_named(broker).await?, topics).await
     }
 
     /// Makes a master register a topic at the name servers again, while `goes_on` returns true. Brokers of 5.x skip an

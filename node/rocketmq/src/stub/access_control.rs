@@ -33,6 +33,7 @@ impl AccessControl {
                 match needed_in_one(asked).into_iter().rfind(|needed| !is_admin && !is_permitted(rights, needed))?.0 {
                     Resource::Topic(topic) => denied(&format!("No default permission for topic:{topic}")),
                     Resource::Group(group) => denied(&format!("No default permission for group:{group}")),
+                    Resource::Cluster => None,
                 }
             }
             Self::Two(rights) => {
@@ -43,6 +44,7 @@ impl AccessControl {
                 let key = match resource {
                     Resource::Topic(topic) => format!("Topic:{topic}"),
                     Resource::Group(group) => format!("Group:{group}"),
+                    Resource::Cluster => "Cluster:stub".to_owned(),
                 };
                 let remark =
                     format!("User:stub has no permission to access {key} from 127.0.0.1, no matched policies.");

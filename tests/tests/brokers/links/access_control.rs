@@ -16,8 +16,8 @@ const RIGHTS: [(&str, &[&str]); 2] = [("Topic:*", &["Pub", "Sub", "Get"]), ("Gro
 
 /// Two instances with access control, and a node that is a super user of both.
 fn fixture() -> Fixture {
-    let guarded = || ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::with_timers(Version::V5_5_0) };
-    Fixture::with(guarded(), guarded())
+    let guarded = |version| ClusterSettings { acl: Some(Acl::default()), ..ClusterSettings::with_timers(version) };
+    Fixture::with(guarded(Version::V5_5_0), guarded(Version::V5_5_1))
 }
 
 /// Access of a user to a cluster.
@@ -223,15 +223,16 @@ fn a_link_needs_the_policies_of_the_guide() {
     fixture.source.admin().allow(&shop, &RIGHTS);
     let create = ["link", "create", "dr", "--from", "primary", "--to", "standby"];
     let plan = fixture.run(&[&create[..], &["--dry-run"]].concat());
-    for name in ["primary", "standby"] {
-        let missing = format!("the user of {name} lacks PUB, SUB, GET, CREATE on topic orders; SUB on group CID_RMQ");
-        assert!(plan.contains(&missing), "{plan}");
+    for warning in [
+        "the user of primary lacks PUB, SUB, GET, CREATE on topic orders; SUB on group CID_RMQ",
+        "the user of standby lacks LIST on topic *; PUB, SUB, GET, CREATE on topic orders; LIST on group *; SUB on",
+        "; GET on the cluster",
+        "standby: in RocketMQ 5.5.1, with access control, retries cannot be read",
+    ] {
+        assert!(plan.contains(warning), "{plan}");
     }
-    for cluster in [&fixture.source, &fixture.target] {
-        for part in ["link", "drills", "users"] {
-            guide::grant(cluster, part);
-        }
-    }
+    ["link", "drills", "users"].into_iter().for_each(|part| guide::grant(&fixture.source, part));
+    ["link", "lists", "drills", "users"].into_iter().for_each(|part| guide::grant(&fixture.target, part));
     let plan = fixture.run(&[&create[..], &["--dry-run"]].concat());
     assert!(!plan.contains("lacks"), "{plan}");
 

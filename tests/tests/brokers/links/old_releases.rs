@@ -61,7 +61,7 @@ fn printed(fixture: &Fixture, command: &str) -> String {
 }
 
 fn tell_limits(fixture: &mut Fixture) {
-    let limit = format!("with RocketMQ {}, maxMessageSize counts properties", fixture.source.settings().version);
+    let limit = format!("in RocketMQ {}, maxMessageSize counts properties", fixture.source.settings().version);
     let tested = printed(fixture, "instance test source");
     assert!(tested.contains("source can be used") && tested.contains(&limit));
     assert!(printed(fixture, "link create dr --from source --to target --dry-run").contains(&limit));
@@ -122,7 +122,7 @@ fn switch_over_and_back(fixture: &mut Fixture) {
 }
 
 fn expect_standby(fixture: &Fixture) {
-    wait(&fixture.node, READINESS, "a ready standby", |found| check(found, "standby")["verdict"] != "not_ready");
+    wait(&fixture.node, READINESS, "a ready standby", |found| check(found, "standby")["verdict"] == "ready");
     for command in ["link readiness dr", "link drift dr", "link clients dr"] {
         assert!(!printed(fixture, command).contains("not answer"));
     }
