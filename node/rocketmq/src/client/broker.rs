@@ -52,6 +52,8 @@ pub struct BrokerLimits {
     pub hides_pops: Option<bool>,
     /// True if the broker fills light queues (`enableLmq` and `enableMultiDispatch`), from RocketMQ 4.9.3 on.
     pub light_queues: Option<bool>,
+    /// True if topics may have `message.type=MIXED`.
+    pub mixed_topics: Option<bool>,
 }
 
 impl BrokerLimits {
@@ -70,6 +72,7 @@ impl BrokerLimits {
                 "flushDiskType" => limits.flush = Some(value.to_owned()),
                 "brokerRole" => limits.role = Some(value.to_owned()),
                 "messageDelayLevel" => limits.delay_levels = value.split_whitespace().map(delay_level).collect(),
+                "enableMixedMessageType" => limits.mixed_topics = value.parse().ok(),
                 "timerWheelEnable" => limits.timers = value.parse().ok(),
                 "storeType" | "combineCQPreferCQType" => limits.rocksdb_queues |= value.eq_ignore_ascii_case(ROCKSDB),
                 "messageIndexEnable" => limits.index = value.parse().ok(),

@@ -26,9 +26,9 @@ use causeway_replication::message_types::{MESSAGE_TYPE, is_by_priority};
 use causeway_replication::queue_mapping::queues_per_master;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
-use causeway_rocketmq::{BrokerTopic, Class, Client, Permission, Queue, Route, TopicSettings};
+use causeway_rocketmq::{BrokerInfo, BrokerTopic, Class, Client, Permission, Queue, Route, TopicSettings};
 
-use crate::supervisor::topic_traffic::{lacks_types, only_type};
+use crate::supervisor::topic_traffic::{lacks_types, only_type, refuses_mixed};
 
 /// Pauses between queries for the route of a new topic. Brokers register at once, but with each name server separately.
 const ROUTE_PAUSES: [Duration; 6] = [
@@ -210,7 +210,7 @@ async fn make(
     settings.permission = settings.permission.writable(role != TopicRole::Standby);
     match source_client.zip(known.first()) {
         Some((source, topic)) if settings.attributes.is_empty() && lacks_types(source, &topic.broker).await => {
-            create_typed(client, end, settings, only_type(source, source_end)).await?;
+            create_typed(client, end, &brokers, settings, only_type(source, source_end)).await?;
         }
         _ => create(client, end, settings).await?,
     }
@@ -233,6 +233,7 @@ fn masters_of(route: &Route) -> usize {
 async fn create_typed(
     client: &Client,
     end: &Endpoint,
+    brokers: &[BrokerInfo],
     settings: TopicSettings,
     sampled: impl Future<Output = Option<&'static str>>,
 ) -> Result<(), RequestError> {
@@ -240,11 +241,14 @@ async fn create_typed(
         attributes: value.map(|value| (MESSAGE_TYPE.to_owned(), value.to_owned())).into_iter().collect(),
         ..settings.clone()
     };
-    let mixed = typed(Some(MIXED));
-    match client.create_topic(&end.topic, &mixed).await {
-        Err(error) if refuses_attributes(&error) => create(client, end, typed(sampled.await)).await,
-        made => reported(end, &mixed, made),
+    if !refuses_mixed(client, brokers).await {
+        let mixed = typed(Some(MIXED));
+        match client.create_topic(&end.topic, &mixed).await {
+            Err(error) if refuses_attributes(&error) => {}
+            made => return reported(end, &mixed, made),
+        }
     }
+    create(client, end, typed(sampled.await)).await
 }
 
 fn reported(

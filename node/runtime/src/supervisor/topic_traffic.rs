@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use causeway_core::topic::Endpoint;
 use causeway_replication::message_kinds::{Kinds, sample, waiting_kinds};
-use causeway_rocketmq::{Capability, Client, Error};
+use causeway_rocketmq::{BrokerInfo, Capability, Client, Error};
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -12,6 +12,16 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// True if the broker is known to have no types of topics.
 pub(super) async fn lacks_types(client: &Client, broker: &str) -> bool {
     client.broker_lacks(broker, Capability::TopicTypes).await == Ok(true)
+}
+
+/// True if a broker is known to refuse `MIXED`. An attempt would also fail the other topics of its batch.
+pub(super) async fn refuses_mixed(client: &Client, brokers: &[BrokerInfo]) -> bool {
+    for broker in brokers.iter().filter(|broker| broker.master.is_some()) {
+        if matches!(client.broker_limits(&broker.name).await, Ok(Some(limits)) if limits.mixed_topics == Some(false)) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Type of the topic's messages, if only one kind is seen. A failure does not keep the topic from being copied.
