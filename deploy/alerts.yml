@@ -55,7 +55,7 @@ groups:
 
       # Settings and objectives have alerts of their own. No command ends the warnings about the others.
       - alert: CausewayLinkAtRisk
-        expr: max by (link, check) (causeway_link_check{verdict="at_risk",check!~"settings|objective|buses|other streams|clients|transactions"}) > 0
+        expr: max by (link, check) (causeway_link_check{verdict="at_risk",check!~"settings|objective|buses|other streams|other links|clients|transactions"}) > 0
         for: 1h
         labels: { severity: ticket }
         annotations:

@@ -34,7 +34,7 @@
 //! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
 //! | 6 | failover to topics that were opened by hand: `CopyBack` |
 //! | 6 | sites: `Site` |
-//! | 7 | progress of a long step: `ReportProgress` |
+//! | 7 | progress of a long step: `ReportProgress`; protection after a loss: `Recovery` |
 //! | 7 | specs and records end in tagged extensions |
 
 mod build;
@@ -60,7 +60,7 @@ use crate::compat::{InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, Us
 use crate::fault::{Fault, Resolution};
 use crate::ids::{ClusterId, Epoch, InstanceIdentity, LinkId, NodeId, SealingKeyId, StreamId, Timestamp};
 use crate::instance::InstanceSpec;
-use crate::link::{FoundTopic, GroupTopic, LinkSpec};
+use crate::link::{FoundTopic, GroupTopic, LinkSpec, RecoveryCommand};
 use crate::name::Name;
 use crate::network::NetworkSpec;
 use crate::node::{JoinToken, MemberRole, NodeSpec, ProcessId};
@@ -467,4 +467,6 @@ pub enum Command {
         since: Timestamp,
         progress: String,
     },
+    /// Fills or replaces the standby of a link.
+    Recovery(RecoveryCommand),
 }

@@ -77,6 +77,8 @@ error_codes! {
     InvalidEvent = 130,
     /// Something remains at the instance that a migration leaves.
     MigrationUnfinished = 131,
+    /// Links would give a topic two primaries, or copy a message twice.
+    LinksConflict = 132,
 
     /// Missing or invalid token.
     Unauthenticated = 201,

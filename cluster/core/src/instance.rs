@@ -137,7 +137,14 @@ pub struct Instance {
 
 extensions! {
     InstanceSpecExtensions {}
-    InstanceExtensions {}
+    InstanceExtensions {
+        /// Time at which it was last found to have lost messages.
+        701 => emptied_at: Option<Timestamp>,
+        /// True if it has left a link, whose copies it may hold.
+        702 => was_unlinked: bool,
+        /// The instance that has taken its place in links.
+        703 => replaced_by: Option<Name>,
+    }
 }
 
 impl Instance {

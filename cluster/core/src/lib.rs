@@ -37,6 +37,7 @@ pub mod node;
 pub mod objective;
 pub mod operation;
 pub mod outcome;
+pub mod overlap;
 pub mod ownerships;
 pub mod partition;
 mod pattern;

@@ -4,6 +4,7 @@
 //! discovered ([`Command::FollowTopic`](crate::command::Command::FollowTopic)) and is changed in the same log entry as
 //! the link, so that both always match. Otherwise it is a stream like any other, with checkpoints and faults.
 
+mod recovery;
 mod roles;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::recovery::{ComparedPartition, ComparedStream, RecoveryCommand};
 use crate::about::About;
 use crate::delivery::Delivery;
 use crate::extension::extensions;
@@ -335,6 +337,26 @@ extensions! {
         701 => moved_at: Option<Timestamp>,
         /// How far the current step of the operation is.
         702 => progress: Option<String>,
+        /// Source and target as they were configured, while the link connects other instances to follow a primary.
+        703 => declared: Option<[Name; 2]>,
+        /// True if it has no streams, because other links connect its instances.
+        704 => is_spare: bool,
+        /// True if it leaves out topics that conflict with other links. Links of earlier releases copy them.
+        705 => checks_shape: bool,
+        /// True if its target may hold copies of a deleted link, so that each topic is compared first.
+        706 => compares_topics: bool,
+        /// Time at which its streams were last replaced.
+        707 => reset_at: Option<Timestamp>,
+        /// Topics whose streams were removed then, and have no successor yet.
+        708 => pending: SharedMap<String, ()>,
+        /// Brokers that those streams used, by instance. The new ones wait for them.
+        709 => brokers: BTreeMap<Name, BTreeSet<String>>,
+        /// Overrides [`Link::produced_since`].
+        710 => produced_since: BTreeMap<Name, Timestamp>,
+        /// Time at which an operator last dropped the messages that only an instance has.
+        711 => dropped_at: BTreeMap<Name, Timestamp>,
+        /// Time of the failover that left the standby undecided.
+        712 => lost_at: Option<Timestamp>,
     }
 }
 
@@ -370,19 +392,26 @@ impl Link {
         if is_back { StreamOptions { rules: Arc::default(), ..options } } else { options }
     }
 
+    /// Start of the messages that the link protects.
+    #[must_use]
+    pub fn start(&self) -> StartPosition {
+        match self.spec.start {
+            // Topics created after the link are copied from the beginning, however late they are discovered.
+            StartPosition::Latest => with_margin(self.created_at),
+            start => start,
+        }
+    }
+
     /// Configuration of the stream that replicates a topic.
     #[must_use]
     pub fn stream(&self, name: Name, found: &FoundTopic) -> StreamSpec {
         let from = &found.source.instance;
         let StreamOptions { rules, run, delivery, filter_at, extensions: StreamOptionsExtensions {} } =
             self.options_for(&found.topic, from);
-        let with_margin = |at: Timestamp| StartPosition::Timestamp(at.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS));
-        let start = match (self.both_ways_since.filter(|_| from != self.spec.first_primary()), self.spec.start) {
+        let start = match self.both_ways_since.filter(|_| from != self.spec.first_primary()) {
             _ if delayed::is_delay_topic(&found.topic) => StartPosition::Earliest,
-            (Some(since), _) => with_margin(since),
-            // Topics created after the link are copied from the beginning, however late they are discovered.
-            (None, StartPosition::Latest) => with_margin(self.created_at),
-            (None, start) => start,
+            Some(since) => with_margin(since),
+            None => self.start(),
         };
         StreamSpec {
             name,
@@ -434,6 +463,10 @@ impl Link {
         let operation = self.operation.as_ref().ok_or(SwitchRefusal::NotInProgress)?;
         if operation.step == OperationStep::Opening { Err(SwitchRefusal::AlreadyOpening) } else { Ok(operation) }
     }
+}
+
+fn with_margin(at: Timestamp) -> StartPosition {
+    StartPosition::Timestamp(at.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS))
 }
 
 #[cfg(test)]

@@ -1,11 +1,13 @@
 //! Results of applied commands. A rejected command is a regular result, not an error: it is the same on every replica.
 
+mod shape;
 mod site;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::shape::ShapeRefusal;
 pub use self::site::SiteRefusal;
 use crate::bus::BusRefusal;
 use crate::error_code::ErrorCode;
@@ -217,6 +219,8 @@ pub enum Refusal {
     Bus(Box<BusRefusal>),
     #[error(transparent)]
     Site(#[from] SiteRefusal),
+    #[error(transparent)]
+    Shape(#[from] ShapeRefusal),
 }
 
 impl From<BusRefusal> for Refusal {
@@ -251,6 +255,14 @@ pub enum SwitchRefusal {
     /// Producers may use the new primary already.
     #[error("is already opening its topics to producers: wait until that is complete, then switch back")]
     AlreadyOpening,
+    #[error("copies from a standby, so its topics would be open at two instances: move the link before it first")]
+    NotFromPrimary,
+    #[error("shares topics with a link that is being switched: wait until that is complete, or abort it")]
+    OtherInProgress,
+    #[error("is still filling its standby: wait until `causeway link readiness` no longer says so")]
+    Filling,
+    #[error("is a spare, because other links connect its instances: use one of those")]
+    Spare,
 }
 
 /// Part of a stream that is fixed at creation.
@@ -355,6 +367,7 @@ impl Refusal {
             Self::BuildTooOld { .. } => ErrorCode::NodeTooOld,
             Self::Bus(refusal) => refusal.code(),
             Self::Site(refusal) => refusal.code(),
+            Self::Shape(_) => ErrorCode::LinksConflict,
             Self::LastVoter => ErrorCode::LastVoter,
             Self::NodeAlive(_) => ErrorCode::NodeAlive,
             Self::NotFaulted(_) | Self::CannotSkip(_) | Self::ProgressBehindFault { .. } => ErrorCode::CannotResolve,

@@ -28,6 +28,7 @@ use crate::fault::{Fault, Resolution};
 use crate::group_offset::WrittenOffset;
 use crate::ids::{Epoch, Generation, Incarnation, NodeId, StreamId, Timestamp};
 use crate::node::Predecessor;
+use crate::overlap::Overlap;
 use crate::queue_part::QueuePart;
 use crate::rules::{Activation, MAXIMUM_PAST_RULES};
 use crate::source_queue::{QueueEnd, SourceQueue};
@@ -116,7 +117,9 @@ pub struct Partition {
 }
 
 extensions! {
-    PartitionExtensions {}
+    PartitionExtensions {
+        701 => overlap: Option<Arc<Overlap>>,
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,6 +161,19 @@ impl Partition {
             && (fault, resolved, rewinds) == (&before.fault, &before.resolved, &before.rewinds)
             && (activations, parked, queue) == (&before.activations, &before.parked, &before.queue)
             && *extensions == before.extensions
+    }
+
+    /// Result of the last comparison of its topics.
+    #[must_use]
+    pub fn overlap(&self) -> Option<&Overlap> {
+        self.extensions.overlap.as_deref()
+    }
+
+    /// Number of messages that the target lacked at that comparison, and still does.
+    #[must_use]
+    pub fn lacking(&self) -> u64 {
+        let both = self.overlap().zip(self.checkpoint.as_ref()).filter(|_| !self.queue.phase.is_over());
+        both.map_or(0, |(overlap, checkpoint)| overlap.lacking_from(checkpoint.source_next))
     }
 
     /// The current owner and epoch, if there is an owner.

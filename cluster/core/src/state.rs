@@ -5,6 +5,7 @@
 //!
 //! Each file has one family of commands: [`instance`], [`broker`], [`stream`], [`link`], [`operation`], [`network`],
 //! [`partition`], [`source_queue`], [`progress`], [`group_offset`], [`node`], [`user`], [`secrets`], [`site`].
+//! Links that share topics are in [`topology`], [`reconnect`] and [`refill`].
 //! The stored form is in [`snapshot`].
 
 mod broker;
@@ -20,6 +21,8 @@ mod partition;
 mod primary;
 mod progress;
 mod reader;
+mod reconnect;
+mod refill;
 pub mod restore;
 mod secrets;
 mod site;
@@ -27,6 +30,7 @@ mod snapshot;
 mod source_queue;
 mod stream;
 mod stream_names;
+mod topology;
 mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,7 +194,7 @@ impl State {
             Command::PauseLink { name } => self.set_link_desired(name, DesiredState::Paused, entry),
             Command::ResumeLink { name } => self.set_link_desired(name, DesiredState::Running, entry),
             Command::DeleteLink { name, keep_streams } => {
-                self.keeping_topics(entry, |state| state.delete_link(name, *keep_streams))
+                self.keeping_topics(entry, |state| state.delete_link(name, *keep_streams, entry))
             }
             Command::FollowTopic { link, found } => self.follow_topic(*link, found, entry),
             Command::SetGroupHomes { link, homes, seen } => self.set_group_homes(*link, homes, *seen),
@@ -210,11 +214,12 @@ impl State {
             Command::PutNetwork { spec, expected } => self.put_network(spec, *expected, entry),
             Command::DeleteNetwork { name } => self.delete_network(name),
             Command::Note => Ok(Outcome::Done),
-            Command::NoteBrokers { instance, brokers } => Ok(self.note_brokers(*instance, brokers)),
+            Command::NoteBrokers { instance, brokers } => Ok(self.note_brokers(*instance, brokers, entry)),
             Command::RenameBrokers { instance, brokers } => self.rename_brokers(*instance, brokers, entry),
             Command::NoteQueues { queues } => Ok(self.note_queues(queues, entry)),
             Command::RetireQueues { queues } => self.retire_queues(queues, entry),
             Command::NoteGroupOffsets { node, written } => self.note_group_offsets(*node, written),
+            Command::Recovery(command) => self.recover(command, entry),
             Command::Site(command) => self.apply_to_sites(command, entry),
             Command::Bus(command) => self.apply_to_buses(command, None, entry),
         }
@@ -228,7 +233,15 @@ impl State {
     /// Streams that read a topic.
     #[must_use]
     pub fn streams_reading(&self, source: &Endpoint) -> Vec<&Stream> {
-        self.stream_names.reading(&self.streams, source)
+        let mut streams = self.streams_using(source);
+        streams.retain(|stream| stream.spec.source == *source);
+        streams
+    }
+
+    /// Streams that read or write a topic.
+    #[must_use]
+    pub fn streams_using(&self, topic: &Endpoint) -> Vec<&Stream> {
+        self.stream_names.using(&self.streams, topic)
     }
 
     #[must_use]

@@ -244,10 +244,24 @@ pub struct Stream {
 
 extensions! {
     StreamSpecExtensions {}
-    StreamExtensions {}
+    StreamExtensions {
+        701 => comparing_since: Option<Timestamp>,
+    }
 }
 
 impl Stream {
+    /// Set while the stream waits for a [comparison](crate::overlap) of its topics, and copies nothing. Increases when
+    /// a comparison in progress becomes outdated.
+    #[must_use]
+    pub fn comparing_since(&self) -> Option<Timestamp> {
+        self.extensions.comparing_since
+    }
+
+    #[must_use]
+    pub fn is_of_link(&self, link: &Name) -> bool {
+        self.link.as_ref().is_some_and(|member| member.link == *link)
+    }
+
     /// Returns true if it replicates delayed messages that are not due yet, for a link.
     #[must_use]
     pub fn keeps_delayed(&self) -> bool {

@@ -14,7 +14,7 @@ use causeway_core::audit::{Change, Request};
 use causeway_core::command::{Command, OffsetRange, SeenQueue};
 use causeway_core::ids::{InstanceIdentity, NodeId, SealingKeyId};
 use causeway_core::instance::{CredentialSource, InstanceSpec, SecretReference};
-use causeway_core::link::LinkSpec;
+use causeway_core::link::{LinkSpec, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::network::NetworkSpec;
 use causeway_core::operation::OperationKind;
@@ -119,6 +119,12 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
     match command {
         Command::Site(command) => site::describe(view, command),
         Command::Bus(command) => bus::describe(view, command),
+        Command::Recovery(RecoveryCommand::Refill { link }) => {
+            AuditedChange::new("link.refill", link, Value::Null, Value::Null)
+        }
+        Command::Recovery(RecoveryCommand::Replace { instance, by }) => {
+            AuditedChange::new("instance.replace", instance, Value::Null, json!({ "with": by }))
+        }
         Command::PutInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::RegisterInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::SetInstance { spec, .. } => put_instance(spec),
@@ -278,6 +284,7 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         | Command::SetGroupHomes { .. }
         | Command::ReportStep { .. }
         | Command::ReportProgress { .. }
+        | Command::Recovery(_)
         | Command::NoteQueues { .. }
         | Command::NoteGroupOffsets { .. }
         | Command::Note

@@ -7,6 +7,7 @@ pub mod exposure;
 pub mod groups;
 pub mod operations;
 pub(crate) mod readiness;
+mod recovery;
 pub(crate) mod rights;
 pub(crate) mod settings_sync;
 pub(crate) mod topic_rights;
@@ -20,7 +21,6 @@ use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
 use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkPlan, PlannedTopic};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link, LinkSpec, Selection};
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
@@ -54,6 +54,7 @@ const MOST_CHARACTERS: usize = 200;
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let one = "/v1/links/{name:[^/:]+}";
     config
+        .configure(recovery::routes)
         .service(routing::resource("/v1/links").route(web::get().to(list)).route(web::post().to(create)))
         .service(routing::resource(&format!("{one}:pause")).route(web::post().to(pause)))
         .service(routing::resource(&format!("{one}:resume")).route(web::post().to(resume)))
@@ -102,6 +103,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
         return Err(Error::Refused(Refusal::LinkExists(spec.name)));
     }
     expect_size(&site, &whole, &spec).await?;
+    recovery::expect_shape(&site, &spec).await?;
     if query.dry_run {
         let _permit = site.probe_permit()?;
         return Ok(json(&plan(&site.context, &who, &whole, &spec).await?));
@@ -120,6 +122,9 @@ async fn change(
     let mut body: CreateLink = read_json(&request, payload).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
+    if [&body.source, &body.target] == link.declared().map(Name::as_str) {
+        [body.source, body.target] = link.ends().map(Name::to_string);
+    }
     let named = std::mem::replace(&mut body.primary, CreateLink::from(&link.spec).primary);
     if named.is_some_and(|named| named != link.primary.as_str()) {
         let message = "only a switchover or failover changes the primary of a link";
@@ -141,6 +146,7 @@ async fn change(
     let expected = required_version(&request)?;
     if spec.topics != link.spec.topics {
         expect_size(&site, &view, &spec).await?;
+        recovery::expect_shape(&site, &spec).await?;
     }
     if query.dry_run {
         return Ok(json(&ChangePlan { dry_run: true, effects: effects(&view, link, &spec) }));
@@ -183,9 +189,9 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         link: CreateLink::from(spec),
         would_follow: Vec::new(),
         left_out: BTreeMap::new(),
-        warnings: Vec::new(),
+        warnings: Vec::from_iter(recovery::warnings(view, spec)),
     };
-    let link = Link::new(Default::default(), spec.clone(), 0, Timestamp(0));
+    let link = recovery::planned(view, spec);
     let mut ends = BTreeSet::new();
     for way in ways(spec) {
         let topics = look(&context.instances, view, spec, way).await;
@@ -196,7 +202,9 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         let warning =
             |(topic, why): (String, String)| format!("topic {topic} of {} cannot be copied: exclude it ({why})", way.0);
         plan.warnings.extend(refused.into_iter().map(warning));
-        plan.warnings.extend(held_copies::of_link(context, spec, &topics.selected).await);
+        if !link.extensions.compares_topics && !link.extensions.is_spare {
+            plan.warnings.extend(held_copies::of_link(context, spec, &topics.selected).await);
+        }
         for found in topics.selected.into_iter().chain(topics.delayed) {
             ends.extend([found.source.clone(), found.target.clone()]);
             let name = link.stream_name(&found, |name| view.streams.contains_key(name));
@@ -284,7 +292,7 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let streams = match keep_streams {
         true => format!("{streams} of it kept, each by itself from then on"),
         false => format!(
-            "{streams} of it removed as well, and replicated offsets forgotten: a new link would copy every topic anew"
+            "{streams} of it removed as well, and replicated offsets forgotten: a new link would have to read every topic"
         ),
     };
     let kept = "topics, and what was copied, stay as they are at both instances".to_owned();

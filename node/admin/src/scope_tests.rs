@@ -70,6 +70,8 @@ const REQUESTS: &[(&str, &str)] = &[
     ("GET /v1/links/{name}/readiness", "---"),
     ("GET /v1/links/{name}/clients", "---"),
     ("POST /v1/links/{name}:abort", "n--"),
+    ("POST /v1/links/{name}:refill", "n--"),
+    ("POST /v1/instances/{name}:replace", "nnn"),
     ("POST /v1/links/{name}:align", "n--"),
     ("POST /v1/links/{name}:failover", "n--"),
     ("POST /v1/links/{name}:pause", "n--"),

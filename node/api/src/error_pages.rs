@@ -53,6 +53,7 @@ pages! {
     ObjectInUse = "0129",
     InvalidEvent = "0130",
     MigrationUnfinished = "0131",
+    LinksConflict = "0132",
     Unauthenticated = "0201",
     SecretUnavailable = "0202",
     UnsafeBind = "0203",

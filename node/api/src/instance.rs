@@ -332,6 +332,18 @@ pub struct RenameBrokerQuery {
     pub dry_run: bool,
 }
 
+/// Query of `POST /v1/instances/NAME:replace`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ReplaceQuery {
+    /// The registered instance that takes its place.
+    pub with: Name,
+    /// Check everything and answer what would be done, but do nothing.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
 /// The answer of `POST /v1/instances/NAME:test`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

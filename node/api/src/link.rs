@@ -262,6 +262,15 @@ pub struct LinkView {
     pub source: Name,
     /// The instance that they are replicated to.
     pub target: Name,
+    /// Source and target as they were configured, while the link connects other instances to follow a primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declared: Option<[Name; 2]>,
+    /// True if it copies nothing, because other links connect its instances.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub spare: bool,
+    /// True while some topics are not copied, because they have to be compared at both instances first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub comparing: bool,
     /// `one_way` or `two_way`.
     pub direction: Direction,
     /// Which topics.
@@ -416,6 +425,9 @@ impl LinkView {
             name,
             source,
             target,
+            declared: link.extensions.declared.clone(),
+            spare: link.extensions.is_spare,
+            comparing: false,
             direction,
             topics,
             delayed,

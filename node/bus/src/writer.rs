@@ -50,7 +50,7 @@ impl Writer {
 
     /// Writes to a topic of applications. Fails while a switchover drains it, as their producers do.
     pub(crate) async fn write(&self, topic: &Endpoint, queues: u32, messages: &[Message]) -> Vec<Written> {
-        if let Some((link, _)) = self.buses.view().link_of(topic)
+        if let Some(link) = self.buses.view().link_in_use(topic)
             && link
                 .operation
                 .as_ref()
@@ -72,8 +72,8 @@ impl Writer {
         let (topic, options) = {
             let view = self.buses.view();
             let is_switching = view
-                .link_of(topic)
-                .is_some_and(|(link, _)| link.operation.is_some() || clock::now().0 - link.changed_at.0 < ROUTE_AGE);
+                .link_in_use(topic)
+                .is_some_and(|link| link.operation.is_some() || clock::now().0 - link.changed_at.0 < ROUTE_AGE);
             (
                 view.primary_of(topic),
                 WriteOptions { queues, to_closed: is_switching, compresses: view.buses_follow_links() },

@@ -28,11 +28,15 @@ pub struct Clients {
     pub(crate) missing: Vec<String>,
 }
 
+fn serves(view: &State, instance: &Name, link: &Link) -> bool {
+    *instance == link.spec.source || view.links_serving(instance).iter().any(|served| served.id == link.id)
+}
+
 /// Nodes that serve the routes of a link.
 pub(crate) fn name_servers<'a>(context: &Context, view: &'a State, link: &Link) -> Vec<&'a Node> {
     let reports = context.nodes.all().into_iter();
     let serving = reports.filter(|(_, report)| {
-        report.followers.as_ref().is_some_and(|followers| followers.instance == link.spec.source)
+        report.followers.as_ref().is_some_and(|followers| serves(view, &followers.instance, link))
     });
     serving.filter_map(|(id, _)| view.nodes.get(&id)).filter(|_| link.spec.direction == Direction::OneWay).collect()
 }
@@ -143,7 +147,10 @@ impl Clients {
 fn follows(context: &Context, view: &State, link: &Link, members: &[&Member]) -> Vec<Option<bool>> {
     let reports = context.nodes.all();
     let lists = || {
-        reports.values().filter_map(|report| report.followers.as_ref()).filter(|list| list.instance == link.spec.source)
+        reports
+            .values()
+            .filter_map(|report| report.followers.as_ref())
+            .filter(|list| serves(view, &list.instance, link))
     };
     let is_whole = view.nodes.keys().all(|id| reports.get(id).is_some_and(|report| report.reports_followers))
         && !lists().any(|list| list.has_more);

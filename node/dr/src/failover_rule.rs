@@ -17,6 +17,7 @@ use causeway_replication::clock;
 use causeway_runtime::status::node::Observation;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use self::evidence::Evidence;
@@ -44,6 +45,8 @@ struct Watch {
 /// Observes instances and applies rules until it is dropped.
 pub async fn keep_watching(context: Context, committer: impl Committer) {
     let (context, committer) = (&context, &committer);
+    // Of two links that share a primary, the second must see that the first has failed over.
+    let turn = &Mutex::new(());
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut probes, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
@@ -68,7 +71,7 @@ pub async fn keep_watching(context: Context, committer: impl Committer) {
                 }
                 for link in watch.due(context, &view).into_iter().filter(|link| begun.insert(link.id)) {
                     let view = Arc::clone(&view);
-                    failovers.push(async move { (link.id, fail_over(context, committer, &view, &link).await.err()) });
+                    failovers.push(async move { (link.id, fail_over(context, committer, turn, &view, &link).await.err()) });
                 }
             }
         }
@@ -76,7 +79,7 @@ pub async fn keep_watching(context: Context, committer: impl Committer) {
 }
 
 fn ruled(view: &State) -> impl Iterator<Item = &Link> {
-    view.links.values().filter(|link| link.spec.failover_rule.is_some())
+    view.links.values().filter(|link| link.spec.failover_rule.is_some() && !link.extensions.is_spare)
 }
 
 /// Returns the instance, the start of the request, and whether no broker answered. A refusal is an answer.
@@ -145,7 +148,13 @@ fn note_obstacle(context: &Context, link: LinkId, obstacle: Option<String>) {
 }
 
 /// Asks both instances once more, and starts the failover.
-async fn fail_over(context: &Context, committer: &impl Committer, view: &State, link: &Link) -> Result<(), String> {
+async fn fail_over(
+    context: &Context,
+    committer: &impl Committer,
+    turn: &Mutex<()>,
+    view: &State,
+    link: &Link,
+) -> Result<(), String> {
     let findings = Findings::of(context, view, link).await.map_err(|error| error.to_string())?;
     if let Some(objection) = findings.objection(link) {
         return Err(objection);
@@ -153,6 +162,7 @@ async fn fail_over(context: &Context, committer: &impl Committer, view: &State, 
     if let Some(broker) = findings.silent_at_standby.first() {
         return Err(format!("broker {broker} of {} does not answer", link.standby()));
     }
+    let _turn = turn.lock().await;
     if context.cluster.view().link_by_id(link.id).is_none_or(|now| now.version != link.version) {
         return Err("the link has just been changed".to_owned());
     }

@@ -10,6 +10,7 @@
 //!   failover), `idle_groups` (consumers that have left and are still connected), [`stream_groups`] (groups that
 //!   show the progress of streams).
 //! - Both: `rounds` (repeats the work of each link, independently of the others), [`scope`] (its topics and brokers).
+//! - After a loss: [`refill`] (notices it, and compares topics).
 //! - Checks: [`proof`] (could applications work at the standby?) with `routes`, [`primary`], `liveness` (brokers that
 //!   answer), [`drift`] (settings that the standby lacks), [`census`] (connected clients).
 //! - Moves: [`switchover_driver`] with `opening` and [`draining`], [`delayed`] (delayed messages), [`fence`] (blocks
@@ -37,6 +38,7 @@ pub mod pops;
 pub mod primary;
 pub mod proof;
 pub mod recalls;
+pub mod refill;
 mod rounds;
 mod routes;
 pub mod scope;

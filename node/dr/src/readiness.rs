@@ -4,9 +4,11 @@
 
 pub(crate) mod applications;
 pub mod buses;
+mod content;
 mod instances;
 pub mod majority;
 pub mod objective;
+pub mod other_links;
 pub(crate) mod rule;
 
 use std::collections::BTreeSet;
@@ -61,13 +63,14 @@ pub struct Assessment {
 pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessment {
     let (instances, Asker { whole, view, .. }) = (&context.instances, asker);
     // Boxed, because together they are too large for the stack of a request.
-    let (primary, standby, drift, consumers, clients, waiting) = tokio::join!(
+    let (primary, standby, drift, consumers, clients, waiting, content) = tokio::join!(
         Box::pin(primary::look(instances, whole, link)),
         Box::pin(prove(instances, whole, link, link.standby())),
         Box::pin(differences(context, asker, link)),
         Box::pin(groups(context, view, link)),
         Box::pin(Clients::of(context, asker, link)),
-        Box::pin(backlog::look(instances, (&link.primary, link.standby())))
+        Box::pin(backlog::look(instances, (&link.primary, link.standby()))),
+        Box::pin(content::check(context, view, link))
     );
     let (now, findings) = (clock::now(), findings(context, view, link));
     let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
@@ -82,7 +85,7 @@ pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessm
     let mut checks = vec![
         instances::with_unread(copying(link, &streams, suspect), link, primary.as_ref().ok()),
         instances::topics(link, &findings, &primary, suspect),
-        copies(&streams),
+        content.unwrap_or_else(|| copies(&streams)),
         instances::standby(link, &standby),
         instances::settings(link, drift),
         of_consumers(link, consumers, suspect),
@@ -96,6 +99,10 @@ pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessm
     checks.extend(applications::routes(whole, link, &name_servers));
     checks.extend(rule::check(context, view, link));
     checks.extend(buses::check(view, link, asker.sees_everything));
+    if link.extensions.is_spare {
+        checks.clear();
+    }
+    checks.extend(other_links::check(asker, link, primary.as_ref().ok()));
     let readiness = Readiness {
         link: link.spec.name.clone(),
         at: now,
@@ -330,7 +337,7 @@ fn rehearsal(trail: &Trail, link: &Link, now: Timestamp) -> Check {
         is_rehearsal(&record.request.action) && record.request.subject == name.as_str() && record.result == "done"
     });
     // Earlier releases stored only the first move. A switchover that was aborted is none.
-    let first = link.both_ways_since.filter(|since| *since != link.created_at);
+    let first = link.both_ways_since.filter(|since| *since != link.created_at && !link.owns_standby());
     let last = link.extensions.moved_at.or(link.both_ways_since.and(last).map(|record| record.at)).or(first);
     let days = last.map(|last| now.0.saturating_sub(last.0).max(0) / DAY_MILLISECONDS);
     let advice = || Some(format!("causeway link switchover {name} --to {} --dry-run", link.standby()));

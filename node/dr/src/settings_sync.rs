@@ -46,6 +46,7 @@ fn is_steady(link: &Link) -> bool {
         && link.desired == DesiredState::Running
         && link.operation.is_none()
         && !link.undecided
+        && !link.extensions.is_spare
 }
 
 /// True if this node leads, and the link is still as it was read.

@@ -13,6 +13,7 @@
 //! | D5 | an instance with a broker that answers is never taken for lost |
 
 mod servers;
+mod shapes;
 mod world;
 
 use std::collections::BTreeMap;

@@ -50,7 +50,14 @@ pub fn shown_with(context: &Context, view: &State, link: &Link, streams: &[Strea
     let shown = LinkView::new(link, condition, figures(context, link, streams, clock::now()));
     let differences = context.links.drift(link.id).map(|drift| drift.len());
     let rate_limit_now = shown.rate_limit.is_some().then(|| link.rate_limit().at(clock::now()));
-    LinkView { left_out: findings.left_out, gone: findings.gone, differences, rate_limit_now, ..shown }
+    LinkView {
+        left_out: findings.left_out,
+        gone: findings.gone,
+        differences,
+        rate_limit_now,
+        comparing: is_comparing(link, streams),
+        ..shown
+    }
 }
 
 /// The worst state of the streams that should run. A failed search for topics is added to the reason.
@@ -59,11 +66,17 @@ fn condition(link: &Link, failure: Option<&RequestError>, streams: &[StreamSurve
     if link.desired == DesiredState::Paused {
         return plain(RunState::Paused, None);
     }
+    if link.extensions.is_spare {
+        return plain(RunState::Ready, Some("it is a spare, because other links connect its instances".to_owned()));
+    }
     let worst = worst(link, streams);
     let blocked =
         failure.map(|RequestError { code, why }| (Some(*code), format!("this node cannot look for topics: {why}")));
     match (worst, blocked) {
         (None, Some((code, why))) => Condition { code, ..plain(RunState::Blocked, Some(why)) },
+        (None, None) if is_comparing(link, streams) => {
+            plain(RunState::Starting, Some("its topics get new streams".to_owned()))
+        }
         (None, None) if streams.is_empty() => plain(RunState::Ready, Some("no topic was found yet".to_owned())),
         (None, None) => plain(RunState::Paused, Some("all of its streams are paused".to_owned())),
         (Some(worst), blocked) => {
@@ -112,7 +125,7 @@ pub fn figures(context: &Context, link: &Link, streams: &[StreamSurvey<'_>], now
     let active: Vec<_> = active.filter(protects).collect();
     let reported = active.iter().map(|stream| stream.current().map(|partition| partition.figures.as_ref()).collect());
     let reported: Option<Vec<Vec<_>>> = reported.collect();
-    if let Some(reported) = reported.filter(|reported| !reported.is_empty()) {
+    if let Some(reported) = reported.filter(|reported| !reported.is_empty() && !is_comparing(link, streams)) {
         figures.lag_messages =
             reported.iter().try_fold(0_u64, |sum, stream| Some(sum.saturating_add(lag_messages(stream)?)));
         figures.rpo_seconds =
@@ -121,4 +134,12 @@ pub fn figures(context: &Context, link: &Link, streams: &[StreamSurvey<'_>], now
         figures.copied_messages_per_second = rates.sum();
     }
     figures
+}
+
+/// True if it is not known yet what the standby lacks.
+pub(crate) fn is_comparing(link: &Link, streams: &[StreamSurvey<'_>]) -> bool {
+    link.extensions.pending.keys().any(|topic| link.spec.selects(topic))
+        || streams
+            .iter()
+            .any(|stream| stream.committed.comparing_since().is_some() && link.spec.selects_stream(stream.committed))
 }

@@ -30,9 +30,21 @@ fn state(instances: &impl Instances, link: &str, instance: &str) -> &'static str
     let Some(link) = Name::new(link).ok().and_then(|name| view.links.get(&name)) else {
         return "# there is no such link";
     };
-    if ![&link.spec.source, &link.spec.target].iter().any(|end| end.as_str() == instance) {
+    // Links that share topics answer alike: as the one that is moving them, or did so last.
+    let spare_for = || {
+        view.links.values().find(|other| {
+            !other.extensions.is_spare && other.has(&link.primary) && other.spec.topics == link.spec.topics
+        })
+    };
+    let link = link.extensions.is_spare.then(spare_for).flatten().unwrap_or(link);
+    if !view.connected_links(link).iter().flat_map(|link| link.ends()).any(|end| end.as_str() == instance) {
         return "# the link has no such instance";
     }
+    let leading = view
+        .topics_of_link(link)
+        .first()
+        .and_then(|topic| view.leading_link(&view.topic_at(link, topic, &link.primary)));
+    let link = leading.filter(|leading| leading.spec.topics == link.spec.topics && link.is_mirror()).unwrap_or(link);
     // A proxy keeps a route for 20 seconds, so nobody may ask it for one before its topics are open.
     let is_open = link.primary.as_str() == instance && phase(link) == Phase::Serving;
     if is_open || link.spec.direction == Direction::TwoWay { "ready" } else { "maint" }

@@ -1,6 +1,6 @@
 //! Finds the instance that serves a topic. Does no I/O.
 
-use causeway_core::link::{Direction, GroupTopic, Link};
+use causeway_core::link::{GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
 use causeway_core::state::State;
@@ -42,7 +42,12 @@ pub(crate) enum Phase {
 
 /// Links whose clients this name server serves.
 pub(crate) fn links_from<'a>(view: &'a State, source: &Name) -> impl Iterator<Item = &'a Link> {
-    view.links.values().filter(move |link| link.spec.source == *source && link.spec.direction == Direction::OneWay)
+    let (links, source) = (view.links_serving(source), view.successor(source).clone());
+    // A link behind a standby has no clients until it is moved.
+    let is_used = move |link: &&Link| {
+        !link.extensions.is_spare && (link.has(&source) || link.copies_both_ways() || link.operation.is_some())
+    };
+    links.into_iter().filter(is_used)
 }
 
 pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Placement<'a> {
@@ -56,7 +61,12 @@ pub(crate) fn place<'a>(view: &'a State, source: &Name, topic: &'a str) -> Place
     // A client cannot change the name of its topic.
     let links = links.filter(|link| link.spec.selects(topic) && link.spec.mapping.target_of(topic) == topic);
     // Of several standbys, the one that is in use counts.
-    let link = links.max_by_key(|link| (link.primary != *source, link.operation.is_some()));
+    let source = view.successor(source);
+    let link = links
+        .filter(|link| link.has(source))
+        .max_by_key(|link| (link.primary != *source, link.is_moving(), link.operation.is_some()));
+    // A further link may have moved the topic from there.
+    let link = link.map(|link| view.leading_link(&view.topic_at(link, topic, &link.primary)).unwrap_or(link));
     link.map_or(Placement::Source, Placement::Linked)
 }
 

@@ -38,6 +38,7 @@ pub mod memory_sink;
 pub mod message_kinds;
 pub mod message_types;
 pub mod namespace;
+pub mod overlap;
 pub mod pipeline;
 #[cfg(test)]
 mod pipeline_tests;
@@ -66,7 +67,7 @@ pub mod write;
 
 use std::sync::Arc;
 
-use causeway_core::ids::{InstanceIdentity, RuleVersion};
+use causeway_core::ids::{InstanceIdentity, RuleVersion, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::provenance::StreamKey;
@@ -121,6 +122,8 @@ pub struct PartitionJob {
     pub source_identity: InstanceIdentity,
     /// Identifies the target in provenance.
     pub target_identity: InstanceIdentity,
+    /// Time at which the target of a link was found to have lost messages.
+    pub target_emptied_at: Option<Timestamp>,
     /// Status and metrics of the partition.
     pub gauge: Arc<PartitionGauge>,
     /// Receives the run's progress. Each run needs a new cell.

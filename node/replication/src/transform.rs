@@ -1,5 +1,6 @@
 //! Filters and transforms records, and writes the properties of their copies.
 
+pub mod content;
 pub mod filter;
 pub mod given;
 pub mod lane_filter;

@@ -2,14 +2,15 @@
 //!
 //! Reading order: [`tasks`] (background tasks), [`supervisor`] (runs partitions), [`connections`] (clients of
 //! instances), [`relay`] (reading across regions), [`queue_life`] (phases of source queues), [`status`], [`telemetry`],
-//! [`secrets`], [`rights`], [`verification`]. Streams share [`group_names`], [`application_groups`] and [`bus_topics`]
-//! with links, which are in `causeway_dr`. [`readers`] reads topics for buses and event streams.
+//! [`secrets`], [`rights`], [`verification`]. Streams share [`group_names`], [`application_groups`], [`bus_topics`] and
+//! [`losses`] with links, which are in `causeway_dr`. [`readers`] reads topics for buses and event streams.
 
 pub mod application_groups;
 pub mod bus_topics;
 pub mod connections;
 pub mod debounce;
 pub mod group_names;
+pub mod losses;
 pub mod proposer;
 pub mod queue_life;
 pub mod readers;

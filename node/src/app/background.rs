@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use causeway_admin::state::committers::Automation;
 use causeway_cluster::Group;
+use causeway_cluster::liveness::LeaseTerms;
 use causeway_cluster::transport::Tls;
 use causeway_dr::context::Context;
-use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, recalls, switchover_driver, topic_sync};
+use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, recalls, refill, switchover_driver, topic_sync};
 use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::sites::stage_timer;
 use causeway_dr::{failover_rule, monitor, settings_sync};
@@ -133,6 +134,20 @@ impl Background {
                 me: on.config.node.id,
                 lease: on.lease,
                 instances: on.instances,
+            })
+        });
+        self.keep(table::REFILL, |on| {
+            let lease = on.config.cluster.as_ref().map_or(Duration::ZERO, |_| LeaseTerms::default().down_after());
+            let (me, settle) =
+                (on.config.node.id, lease + on.config.replication.settle_own + on.config.schedule.checkpoint_interval);
+            on_own_thread(move || {
+                refill::keep(refill::Refilling {
+                    proposer: on.cluster,
+                    me,
+                    instances: on.instances,
+                    board: on.dr.links,
+                    settle,
+                })
             })
         });
         self.keep(table::LINK_MONITOR, |on| on_own_thread(|| monitor::keep_checking(on.dr, on.monitor)));

@@ -264,7 +264,8 @@ fn plan(session: &mut Session, file: &ComparedFile) -> Result<Plan, Failure> {
     }
     for mut wanted in links {
         let now = present.links.iter().find(|(_, link)| link.name == wanted.name);
-        links::complete(session, &mut wanted, now.map(|(_, now)| now));
+        let ends = present.declared.get(&wanted.name);
+        links::complete(session, &mut wanted, now.map(|(_, now)| now), ends);
         steps.extend(Step::new(Kind::Link, &wanted.name, now, &wanted));
     }
     for mut wanted in sites {

@@ -1,6 +1,6 @@
 //! Files that declare networks, instances, links, sites, streams, users and event buses, in the form of API requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
@@ -142,7 +142,7 @@ impl Declaration {
             Err(failure) if failure.has(ErrorCode::Forbidden) => Present::read(session, false),
             read => read,
         };
-        let Present { networks, instances, links, sites, streams, users, paused } = read?;
+        let Present { networks, instances, links, sites, streams, users, paused, .. } = read?;
         let mut declared = Self {
             version: VERSION,
             networks: networks.into_iter().map(|(_, network)| network).collect(),
@@ -164,6 +164,8 @@ pub struct Present {
     pub networks: Vec<(u64, PutNetwork)>,
     pub instances: Vec<(u64, CreateInstance)>,
     pub links: Vec<(u64, CreateLink)>,
+    /// Configured source and target of the links that connect other instances now.
+    pub declared: BTreeMap<String, [String; 2]>,
     pub sites: Vec<(u64, PutSite)>,
     /// Streams that do not belong to a link.
     pub streams: Vec<(u64, CreateStream)>,
@@ -188,9 +190,10 @@ impl Present {
             let view: NetworkView = api.read(&item)?;
             Ok::<_, Failure>((view.version, view.into_request()))
         });
-        let mut links = Vec::new();
+        let (mut links, mut declared) = (Vec::new(), BTreeMap::new());
         for item in api.list("/v1/links")? {
             let view: LinkView = api.read(&item)?;
+            declared.extend(view.declared.clone().map(|ends| (view.name.to_string(), ends.map(|end| end.to_string()))));
             paused.extend((view.desired != DesiredState::Running).then(|| format!("link {}", view.name)));
             let primary = (view.primary != view.source).then(|| view.primary.to_string());
             links.push((view.version, CreateLink { primary, ..view.into_request() }));
@@ -219,7 +222,16 @@ impl Present {
         });
         let instances = instances.collect::<Result<_, _>>()?;
         let networks = networks.collect::<Result<_, _>>()?;
-        Ok(Self { networks, instances, links, sites, streams, users: users.collect::<Result<_, _>>()?, paused })
+        Ok(Self {
+            networks,
+            instances,
+            links,
+            declared,
+            sites,
+            streams,
+            users: users.collect::<Result<_, _>>()?,
+            paused,
+        })
     }
 }
 

@@ -87,6 +87,7 @@ impl Exit {
             | Code::Unsupported => Self::Refused,
             Code::NameTaken
             | Code::DuplicateStream
+            | Code::LinksConflict
             | Code::InstanceInUse
             | Code::NetworkInUse
             | Code::ObjectInUse

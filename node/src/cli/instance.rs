@@ -55,6 +55,12 @@ pub fn execute(session: &mut Session, command: InstanceCommand) -> Result<Exit, 
             let answer = session.api.post(&format!("{path}{}", query(change.dry_run)), None::<&Value>)?;
             effects(session, &answer)
         }
+        InstanceCommand::Replace { name, with, change } => {
+            let path =
+                format!("/v1/instances/{}:replace?with={}&dry_run={}", segment(&name), segment(&with), change.dry_run);
+            let answer = session.api.post(&path, None::<&Value>)?;
+            effects(session, &answer)
+        }
         InstanceCommand::Remove { name, change } => {
             let path = format!("/v1/instances/{}{}", segment(&name), query(change.dry_run));
             let answer = session.api.delete(&path)?;

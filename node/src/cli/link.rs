@@ -70,6 +70,11 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         }
         LinkCommand::Divergence { name, .. } => link_operation::divergence(session, &name),
         LinkCommand::Drill(command) => link_drill::execute(session, command),
+        LinkCommand::Refill { name, change } => {
+            let answer =
+                session.api.post(&format!("{}:refill{}", path(&name), query(change.dry_run)), None::<&Value>)?;
+            effects(session, &answer)
+        }
         LinkCommand::Abort { name, change } => {
             link_operation::begin(session, &name, ("abort", ""), change.dry_run, true)
         }

@@ -93,6 +93,9 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     if link.both_ways_since.is_some() {
         rows.insert(3, ("back", format!("what is produced at {} is copied to {} as well", link.target, link.source)));
     }
+    if let Some([source, target]) = &link.declared {
+        rows.push(("follows", format!("it was created from {source} to {target}, and has followed the primary")));
+    }
     if streams.len() > 1 {
         rows.push(("streams", by_state(streams)));
     }

@@ -69,6 +69,12 @@ pub fn link(session: &mut Session, name: &str, options: &WholeOptions) -> Result
     let file = options.report.as_deref().map(ReportFile::create).transpose()?;
     let answer = session.api.get(&format!("/v1/links/{}", segment(name)))?;
     let link: LinkView = session.api.read(&answer)?;
+    if link.comparing {
+        let why = format!(
+            "what the standby lacks is not known until its topics are compared: see causeway link readiness {name}"
+        );
+        return Err(Failure::new(ErrorCode::Busy, why));
+    }
     let streams = streams(session, link.name.as_str())?;
     whole(session, ("link", name), streams.into_iter().map(|stream| stream.name).collect(), options, file)
 }

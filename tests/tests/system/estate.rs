@@ -74,6 +74,25 @@ fn ten_thousand_queues_of_one_broker_are_copied_by_one_node() {
 }
 
 #[test]
+fn a_second_standby_follows_a_failover_of_many_topics() {
+    let topics = std::env::var("CAUSEWAY_TOPICS").map_or(100, |topics| topics.parse().unwrap());
+    let ((pair, estate), third) = (Pair::linked((topics, 1)), StubBroker::start());
+    pair.node.register("third", &third.access());
+    pair.run("link create far --from source --to third");
+    estate.wait_copied(&third.stub.address(), 0);
+    let sends = || [&pair.target, &third].map(|broker| broker.stub.requests(request::SEND_BATCH_MESSAGE));
+    let before = sends();
+    pair.run("link failover dr --to target --force");
+    let began = std::time::Instant::now();
+    let far = wait(&pair.node, "/v1/links/far", "both directions", |link| {
+        link["figures"]["stream_states"]["running"] == 2 * topics
+    });
+    println!("followed in {:.1} s", began.elapsed().as_secs_f64());
+    assert_eq!((far["source"].as_str(), sends()), (Some("target"), before));
+    assert!(before[1] >= topics, "copies are sent in another way: {before:?}");
+}
+
+#[test]
 fn ten_times_the_topics_take_only_more_pulls_and_changes_are_still_found() {
     let sizes = [70, 700].map(|topics| Pair::linked((topics, 2)));
     let before = sizes.each_ref().map(|(pair, _)| pair.requests_since(&BTreeMap::new()));

@@ -80,7 +80,7 @@ impl Command {
             | Self::CopyBack { .. }
             | Self::Site(_)
             | Self::Bus(_) => 6,
-            Self::ReportProgress { .. } => 7,
+            Self::ReportProgress { .. } | Self::Recovery(_) => 7,
             Self::Audited { command, .. } => command.introduced_in().max(AUDITED_SINCE),
         }
     }

@@ -1,8 +1,10 @@
 //! Roles of a link's instances: which one serves producers, and in which directions messages are copied.
 
-use super::{CopyDirection, Direction, Link};
+use super::{CopyDirection, Direction, Link, TopicMapping};
+use crate::ids::Timestamp;
 use crate::name::Name;
-use crate::stream::DesiredState;
+use crate::operation::{OperationKind, OperationStep};
+use crate::stream::{CLOCK_MARGIN_MILLISECONDS, DesiredState};
 
 impl Link {
     /// The instance that is not the primary.
@@ -33,6 +35,56 @@ impl Link {
     #[must_use]
     pub fn desired_from(&self, instance: &Name) -> DesiredState {
         if self.undecided && instance == self.standby() { DesiredState::Paused } else { self.desired }
+    }
+
+    /// Source and target.
+    #[must_use]
+    pub fn ends(&self) -> [&Name; 2] {
+        [&self.spec.source, &self.spec.target]
+    }
+
+    /// Source and target as they were configured.
+    #[must_use]
+    pub fn declared(&self) -> [&Name; 2] {
+        self.extensions.declared.as_ref().map_or(self.ends(), |ends| ends.each_ref())
+    }
+
+    #[must_use]
+    pub fn has(&self, instance: &Name) -> bool {
+        self.ends().contains(&instance)
+    }
+
+    /// True while producers move. A failover that only waits to close the lost instance does not count.
+    #[must_use]
+    pub fn is_moving(&self) -> bool {
+        self.operation.as_ref().is_some_and(|operation| {
+            (operation.kind, operation.step) != (OperationKind::Failover, OperationStep::Closing)
+        })
+    }
+
+    /// True if it is one-way, and its standby gets every message unchanged and under the same topic name.
+    #[must_use]
+    pub fn is_mirror(&self) -> bool {
+        let mut rules = self.spec.policies.iter().map(|policy| &policy.options.rules);
+        self.spec.direction == Direction::OneWay
+            && self.spec.mapping == TopicMapping::default()
+            && rules.all(|rules| rules.select_everything() && rules.are_only_tags())
+    }
+
+    /// True if its streams were replaced, so that the messages and offsets at the standby are its own work. A link that
+    /// was created again may find those of applications there.
+    #[must_use]
+    pub fn owns_standby(&self) -> bool {
+        self.extensions.reset_at.is_some_and(|at| at != self.created_at)
+            || self.extensions.produced_since.contains_key(self.standby())
+    }
+
+    /// Time from which messages that were produced at an instance belong to the link.
+    #[must_use]
+    pub fn produced_since(&self, instance: &Name) -> Timestamp {
+        let opened = self.both_ways_since.filter(|_| instance != self.spec.first_primary());
+        let opened = Timestamp(opened.map_or(0, |since| since.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS)));
+        self.extensions.produced_since.get(instance).copied().unwrap_or(opened)
     }
 
     /// Current copy directions.

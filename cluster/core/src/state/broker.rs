@@ -1,6 +1,7 @@
 //! Commands for the brokers of an instance.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::{Entry, State, later};
 use crate::command::{BrokerChange, RenamedBroker};
@@ -15,12 +16,16 @@ type Renamed<'a> = BTreeMap<&'a str, &'a str>;
 
 impl State {
     /// Accepts or rejects each change on its own.
-    pub(super) fn note_brokers(&mut self, id: InstanceIdentity, changes: &[BrokerChange]) -> Outcome {
-        let mut refused = 0;
+    pub(super) fn note_brokers(&mut self, id: InstanceIdentity, changes: &[BrokerChange], entry: Entry) -> Outcome {
+        let (mut refused, notes_losses) = (0, self.links_cooperate());
         let mut instance = self.instances.values_mut().find(|instance| instance.identity == id);
         for change in changes {
             let is_taken = instance.as_mut().is_some_and(|instance| note(&mut instance.brokers, change));
             refused += usize::from(!is_taken);
+            // A record is removed when its store was replaced.
+            if let Some(instance) = instance.as_mut().filter(|_| notes_losses && is_taken && change.after.is_none()) {
+                instance.extensions.emptied_at = Some(entry.at);
+            }
         }
         Outcome::Recorded { refused }
     }
@@ -112,6 +117,9 @@ impl State {
             if let Some(source) = source {
                 partition.queue.broker = Some(source.to_owned()).filter(|source| *source != id.source.broker);
                 partition.queue.since = later(partition.queue.since, entry.at);
+            }
+            if let Some(overlap) = partition.extensions.overlap.as_mut().filter(|_| is_target) {
+                Arc::make_mut(overlap).spans.iter_mut().for_each(|span| _ = rename(&mut span.queue, renamed));
             }
             let is_moved = is_target && rename(&mut partition.target, renamed);
             if is_moved || source.is_some() {

@@ -56,7 +56,9 @@ impl State {
         if let Some(stream) = user {
             return Err(Refusal::InstanceInUse { instance: name.clone(), stream: stream.spec.name.clone() });
         }
-        if let Some(link) = self.links.values().find(|link| link.spec.instances().any(|used| used == name)) {
+        if let Some(link) =
+            self.links.values().find(|link| link.spec.instances().chain(link.declared()).any(|used| used == name))
+        {
             return Err(Refusal::InstanceUsedByLink { instance: name.clone(), link: link.spec.name.clone() });
         }
         if let Some(user) = self.catalog.objects().find(|object| object.instances().contains(&name)) {

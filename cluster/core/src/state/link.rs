@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, State, expect_version, later};
-use crate::ids::LinkId;
+use crate::delayed::is_delay_topic;
+use crate::ids::{LinkId, Timestamp};
 use crate::link::{
     FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, StreamOptions,
     StreamOptionsExtensions,
@@ -69,10 +70,22 @@ impl State {
         if self.links.len() >= MAXIMUM_LINKS {
             return Err(Refusal::LimitReached { what: Limit::Links, maximum: MAXIMUM_LINKS });
         }
-        let link = Link::new(LinkId(entry.index), spec.clone(), entry.first_version(), entry.at);
-        let version = link.version;
-        self.links.insert(spec.name.clone(), link);
-        Ok(Outcome::Changed(version))
+        let link = self.new_link(LinkId(entry.index), spec, entry.first_version(), entry.at);
+        self.links.insert(spec.name.clone(), link.clone());
+        self.prefer_configured(&link, entry);
+        Ok(Outcome::Changed(link.version))
+    }
+
+    /// A link as it would be created now.
+    #[must_use]
+    pub fn new_link(&self, id: LinkId, spec: &LinkSpec, version: u64, at: Timestamp) -> Link {
+        let mut link = Link::new(id, spec.clone(), version, at);
+        let was_unlinked = self.instances.get(&spec.target).is_some_and(|target| target.extensions.was_unlinked);
+        link.extensions.checks_shape = self.links_cooperate();
+        link.extensions.is_spare = self.closes_ring(&link);
+        link.extensions.compares_topics = was_unlinked && !link.copies_both_ways();
+        link.extensions.reset_at = link.extensions.compares_topics.then_some(at);
+        link
     }
 
     /// Applies the link's new configuration to its streams. If a topic is no longer selected, its stream is paused and
@@ -124,14 +137,22 @@ impl State {
         members.into_iter().try_for_each(|(stream, desired)| self.set_desired(&stream, desired, entry.at).map(drop))
     }
 
-    pub(super) fn delete_link(&mut self, name: &Name, keep_streams: bool) -> Result<Outcome, Refusal> {
+    pub(super) fn delete_link(&mut self, name: &Name, keep_streams: bool, entry: Entry) -> Result<Outcome, Refusal> {
         expect_idle(self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?)?;
         self.expect_no_site(name, None)?;
-        self.links.remove(name);
+        if !keep_streams {
+            self.wake_spare(name, entry);
+        } else if self.links.get(name).is_some_and(|link| self.is_comparing(link)) {
+            return Err(Refusal::CannotSwitch { link: name.clone(), why: SwitchRefusal::Filling });
+        }
+        let link = self.links.remove(name).filter(|_| self.links_cooperate());
+        for end in link.iter().flat_map(Link::ends) {
+            self.instances.entry(end.clone()).and_modify(|instance| instance.extensions.was_unlinked = true);
+        }
         let members: Vec<Name> = self.streams_of_link(name).map(|stream| stream.spec.name.clone()).collect();
         for stream in members {
             match self.streams.get_mut(&stream) {
-                Some(kept) if keep_streams => {
+                Some(kept) if keep_streams && kept.comparing_since().is_none() => {
                     kept.link = None;
                     let id = kept.id;
                     self.forget_group_offsets(id);
@@ -176,7 +197,10 @@ impl State {
     /// Does nothing if the link already has a stream for the topic, or no longer selects it.
     pub(super) fn follow_topic(&mut self, id: LinkId, found: &FoundTopic, entry: Entry) -> Result<Outcome, Refusal> {
         // The link was deleted or changed during discovery.
-        let link = self.link_by_id(id).filter(|link| link.spec.selects(&found.topic));
+        let connects = |link: &&Link| {
+            !link.extensions.is_spare && link.has(&found.source.instance) && link.has(&found.target.instance)
+        };
+        let link = self.link_by_id(id).filter(|link| link.spec.selects(&found.topic)).filter(connects);
         let Some(link) = link.cloned() else { return Ok(Outcome::Done) };
         let readers = self.streams_reading(&found.source);
         if readers.iter().filter_map(|stream| stream.link.as_ref()).any(|member| member.link == link.spec.name) {
@@ -185,7 +209,30 @@ impl State {
         let name =
             link.stream_name(found, |name| self.streams.contains_key(name) || self.catalog.streams.contains_key(name));
         let member = LinkMember { link: link.spec.name.clone(), topic: found.topic.clone() };
-        self.begin_stream(link.stream(name, found), Some(member), link.desired_from(&found.source.instance), entry)
+        let (opposite, is_pending) =
+            (self.link_stream(&link, &found.target), link.extensions.pending.contains_key(&found.topic));
+        if link.extensions.checks_shape
+            && !is_pending
+            && opposite.is_none()
+            && let Some(conflict) = self.conflict(&link, found)
+        {
+            return Err(conflict.into());
+        }
+        let may_overlap = is_pending || (link.extensions.compares_topics && !link.copies_both_ways());
+        let since = opposite.and_then(Stream::comparing_since).or(link.extensions.reset_at.filter(|_| may_overlap));
+        let (since, mut spec) = (since.filter(|_| !is_delay_topic(&found.topic)), link.stream(name, found));
+        if since.is_some() {
+            spec.start = link.start();
+        }
+        let name = spec.name.clone();
+        let created = self.begin_stream(spec, Some(member), link.desired_from(&found.source.instance), entry)?;
+        if let Some(stream) = self.streams.get_mut(&name) {
+            stream.extensions.comparing_since = since;
+        }
+        if is_pending && found.source.instance == link.spec.source {
+            self.links.entry(link.spec.name).and_modify(|link| _ = link.extensions.pending.remove(&found.topic));
+        }
+        Ok(created)
     }
 }
 

@@ -24,10 +24,10 @@ impl State {
         streams.filter(|stream| link.spec.selects_stream(stream) && !stream.keeps_delayed())
     }
 
-    /// Topics of a one-way link that have to be copied back, but have no stream for that yet.
+    /// Topics of a link that have to be copied back, but have no stream for that yet.
     #[must_use]
     pub fn topics_without_reverse_stream(&self, link: &Link) -> Vec<FoundTopic> {
-        if link.both_ways_since.is_none() {
+        if link.both_ways_since.is_none() && !(link.copies_both_ways() && link.extensions.reset_at.is_some()) {
             return Vec::new();
         }
         let back = self.selected_streams_from(link, &link.spec.target);
@@ -50,12 +50,18 @@ impl State {
         let is_failover = kind == OperationKind::Failover;
         let why = match () {
             () if link.spec.direction == Direction::TwoWay => SwitchRefusal::TwoWay,
+            () if link.extensions.is_spare => SwitchRefusal::Spare,
             // A failover may replace a switchover that can no longer complete.
             () if link.operation.is_some() && !is_failover => SwitchRefusal::InProgress,
             () if link.primary == *to => SwitchRefusal::AlreadyPrimary,
             () if link.desired != DesiredState::Running && !is_failover => SwitchRefusal::Paused,
-            () if self.streams_of_link(name).next().is_none() => SwitchRefusal::NoTopics,
-            () => return Ok(link),
+            () if self.streams_of_link(name).next().is_none() && link.extensions.pending.is_empty() => {
+                SwitchRefusal::NoTopics
+            }
+            () => match self.move_obstacle(link, kind) {
+                Some(why) => why,
+                None => return Ok(link),
+            },
         };
         Err(Refusal::CannotSwitch { link: name.clone(), why })
     }
@@ -92,6 +98,10 @@ impl State {
         let operation = Operation { kind, to: to.clone(), step, began, since, route_seconds, lost_seconds, waits_for };
         let mut link = Link { operation: Some(operation), ..before.clone() };
         if kind == OperationKind::Failover {
+            if self.links_cooperate() {
+                self.lead(before, &before.primary, kind, entry);
+                link.extensions.lost_at = Some(since);
+            }
             // Consumers have left the lost instance.
             link.homes.values_mut().for_each(|home| *home = to.clone());
             self.take_producers(&mut link, &to, since);
@@ -127,6 +137,10 @@ impl State {
         }
         if let Some(opened) = done.as_ref().filter(|operation| operation.step == OperationStep::Opening) {
             link.fences.remove(&opened.to);
+            // An aborted switchover opens the old primary, and has moved nothing.
+            if opened.kind == OperationKind::Switchover && link.extensions.moved_at == Some(opened.since) {
+                self.lead(&link, link.standby(), opened.kind, entry);
+            }
         }
         let is_fenced = link.fences.contains_key(&link.primary);
         link.operation = done.and_then(|operation| {
@@ -233,6 +247,11 @@ impl State {
             }
             partition.start_epoch();
         }
+        if !stretches.is_empty() && self.links_cooperate() {
+            self.links
+                .entry(link.clone())
+                .and_modify(|link| _ = link.extensions.dropped_at.insert(of.clone(), entry.at));
+        }
         let Some(link) = self.links.get(link).filter(|link| link.undecided && is_decided) else {
             return Ok(Outcome::Done);
         };
@@ -258,11 +277,26 @@ impl State {
         Outcome::Done
     }
 
-    fn keep_link(&mut self, mut link: Link, now: Timestamp) -> Outcome {
+    pub(super) fn keep_link(&mut self, mut link: Link, now: Timestamp) -> Outcome {
         link.extensions.progress = None;
         let version = link.version.saturating_add(1);
         self.links.insert(link.spec.name.clone(), Link { version, changed_at: now, ..link });
         Outcome::Changed(version)
+    }
+}
+
+/// The last step of a failover, which closes the standby as soon as it answers.
+pub(super) fn closing(link: &Link, entry: Entry) -> Operation {
+    let (kind, step, since) = (OperationKind::Failover, OperationStep::Closing, next_step(link, entry));
+    Operation {
+        kind,
+        to: link.primary.clone(),
+        step,
+        began: since,
+        since,
+        route_seconds: 0,
+        lost_seconds: None,
+        waits_for: None,
     }
 }
 

@@ -14,7 +14,9 @@ use crate::ids::{Epoch, Incarnation, NodeId, StreamId, Timestamp};
 use crate::name::Name;
 use crate::node::Predecessor;
 use crate::outcome::{Outcome, Refusal};
-use crate::partition::{MAXIMUM_RESOLVED_FAULTS, Partition, PartitionId, RaisedFault, ResolvedFault};
+use crate::partition::{
+    MAXIMUM_RESOLVED_FAULTS, Partition, PartitionExtensions, PartitionId, RaisedFault, ResolvedFault,
+};
 use crate::queue_part::QueuePart;
 use crate::skip::Skip;
 use crate::source_queue::SourceQueue;
@@ -62,7 +64,7 @@ impl State {
                 parked: Vec::new(),
                 queue: SourceQueue { broker, ..SourceQueue::default() },
                 group_offsets: Arc::default(),
-                extensions: Default::default(),
+                extensions: PartitionExtensions { overlap: self.overlap_from_opposite(id.stream, &source.queue_id()) },
             };
             self.partitions.insert(id, partition);
         }
@@ -199,6 +201,7 @@ impl State {
                 partition.checkpoint = None;
                 partition.furthest_next = 0;
                 partition.activations.clear();
+                partition.extensions.overlap = None;
                 if matches!(raised.fault, Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. }) {
                     // Their offsets refer to other messages from now on.
                     partition.parked.clear();

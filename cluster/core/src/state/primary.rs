@@ -1,5 +1,6 @@
 //! Finds the instance at which buses and event streams use a topic: the primary of the link that copies it.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::{Entry, State};
@@ -23,14 +24,26 @@ impl State {
     #[must_use]
     pub fn link_of(&self, topic: &Endpoint) -> Option<(&Link, Endpoint)> {
         let links = self.links.values().filter_map(|link| Some((link, self.counterpart(link, topic)?)));
-        links.min_by_key(|(link, _)| (link.primary == topic.instance, link.operation.is_none()))
+        links.min_by_key(|(link, _)| {
+            (link.primary == topic.instance, !link.is_moving(), Reverse(link.extensions.moved_at))
+        })
+    }
+
+    /// The link that is moving a topic, or did so last.
+    #[must_use]
+    pub fn link_in_use(&self, topic: &Endpoint) -> Option<&Link> {
+        self.link_of(&self.primary_of(topic)).or_else(|| self.link_of(topic)).map(|(link, _)| link)
     }
 
     /// The topic that is used in place of the named one now.
     #[must_use]
     pub fn primary_of(&self, topic: &Endpoint) -> Endpoint {
-        let moved = self.link_of(topic).filter(|(link, _)| link.primary != topic.instance);
-        moved.map_or_else(|| topic.clone(), |(_, other)| other)
+        let mut used = topic.clone();
+        for _ in 0..self.links.len() {
+            let Some((_, other)) = self.link_of(&used).filter(|(link, _)| link.primary != used.instance) else { break };
+            used = other;
+        }
+        used
     }
 
     /// The stream of a link that copies a topic.
@@ -45,14 +58,24 @@ impl State {
     pub fn counterpart(&self, link: &Link, topic: &Endpoint) -> Option<Endpoint> {
         let spec = &link.spec;
         if !self.buses_follow_links()
+            || link.extensions.is_spare
             || spec.direction != Direction::OneWay
             || ![&spec.source, &spec.target].contains(&&topic.instance)
         {
             return None;
         }
         let stream = self.link_stream(link, topic);
+        // While the streams of a link are replaced, its topics stay where they are.
+        let is_replaced = stream.is_none()
+            && link.extensions.reset_at.is_some()
+            && (link.copies_both_ways() || topic.instance == spec.source);
+        let replaced =
+            is_replaced.then(|| self.links_at(topic).into_iter().find(|(other, _)| other.id == link.id)).flatten();
         let (name, other) = match stream {
             Some(stream) => (stream.link.as_ref()?.topic.as_str(), stream.spec.target.clone()),
+            None if let Some((_, name)) = replaced => {
+                (name, self.topic_at(link, name, link.other_instance(&topic.instance)))
+            }
             // Topics for dead letters and traces are created with their first message.
             None if topic.instance == spec.source && !topic.topic.starts_with('%') => {
                 let name = topic.topic.strip_prefix(&self.topic_prefix(&spec.source))?;
@@ -63,7 +86,9 @@ impl State {
         };
         let rules = spec.options_for(name).rules;
         // A link leaves some topics out although they match, such as those for replies.
-        let is_never_copied = || stream.is_none() && self.is_source(topic) && self.link_stream(link, &other).is_none();
+        let is_never_copied = || {
+            stream.is_none() && replaced.is_none() && self.is_source(topic) && self.link_stream(link, &other).is_none()
+        };
         (spec.selects(name) && rules.select_everything() && rules.are_only_tags() && !is_never_copied())
             .then_some(other)
     }
@@ -75,7 +100,7 @@ impl State {
         of_buses.chain(of_streams).any(|origin| origin.topic() == Some(topic))
     }
 
-    fn topic_prefix(&self, instance: &Name) -> String {
+    pub(super) fn topic_prefix(&self, instance: &Name) -> String {
         let namespace = self.instances.get(instance).and_then(|instance| instance.spec.namespace());
         namespace.map(|namespace| format!("{namespace}%")).unwrap_or_default()
     }

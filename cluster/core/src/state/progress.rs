@@ -51,7 +51,9 @@ impl State {
             target_incarnation: partition.target_incarnation,
             ..checkpoint.clone()
         });
-        Ok(Outcome::NewEpoch(partition.epoch))
+        let epoch = partition.epoch;
+        self.compare_after_rewind(id, entry);
+        Ok(Outcome::NewEpoch(epoch))
     }
 }
 

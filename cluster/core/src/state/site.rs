@@ -7,7 +7,7 @@ use crate::audit::{Change, Request};
 use crate::link::Link;
 use crate::name::Name;
 use crate::operation::{Operation, OperationKind, OperationStep};
-use crate::outcome::{Outcome, Refusal, SiteRefusal};
+use crate::outcome::{Outcome, Refusal, ShapeRefusal, SiteRefusal};
 use crate::partition::Partition;
 use crate::site::{LinkMove, MoveAction, MoveState, Obstacle, Site, SiteCommand, SiteOperation, SiteRequest, SiteSpec};
 use crate::stream::{DesiredState, Stream};
@@ -112,6 +112,12 @@ impl State {
                 return Err(Refusal::NoSuchInstance(foreign.clone()));
             }
             self.expect_no_site(name, Some(&spec.name))?;
+            let follows = |other: &&Link| other.standby() != link.standby() && spec.has(&other.spec.name);
+            if self.links_cooperate()
+                && let Some(other) = self.neighbours(link, &link.primary).into_iter().find(follows)
+            {
+                return Err(ShapeRefusal::SameSite(name.clone(), other.spec.name.clone()).into());
+            }
         }
         let version = site.version;
         self.sites.insert(spec.name.clone(), site);
@@ -248,7 +254,10 @@ impl State {
         entry: Entry,
     ) -> Result<(), Obstacle> {
         let diverted = || Obstacle::Diverted(one.link.clone());
-        let link = self.links.get(&one.link).ok_or_else(diverted)?;
+        // It would take the producers from the link that it has just followed.
+        let has_followed =
+            |link: &&Link| link.extensions.declared.is_some() && link.extensions.reset_at >= Some(one.measured);
+        let link = self.links.get(&one.link).filter(|link| !has_followed(link)).ok_or_else(diverted)?;
         let (action, from) = (self.move_action(link, request.kind, &one.to)?, link.primary.to_string());
         let change = |field: &str, before: String, after: String| Change { field: field.to_owned(), before, after };
         let mut changes = vec![change("site", String::new(), site.to_string())];

@@ -170,6 +170,8 @@ impl State {
         at: Timestamp,
     ) -> Result<Outcome, Refusal> {
         let stream = self.streams.get_mut(name).ok_or_else(|| Refusal::NoSuchStream(name.clone()))?;
+        let starts =
+            stream.desired != desired && desired == DesiredState::Running && stream.comparing_since().is_none();
         if stream.desired != desired {
             stream.changed_at = later(stream.changed_at, at);
             if stream.desired == DesiredState::Ready {
@@ -179,7 +181,11 @@ impl State {
             stream.version = stream.version.saturating_add(1);
             stream.run_version = stream.version;
         }
-        Ok(Outcome::Changed(stream.version))
+        let (id, version) = (stream.id, stream.version);
+        if starts {
+            self.compare_beside(id, at);
+        }
+        Ok(Outcome::Changed(version))
     }
 
     pub(super) fn delete_stream(&mut self, name: &Name) -> Result<Outcome, Refusal> {

@@ -1,4 +1,4 @@
-//! Finds a stream by its id or its source without a search.
+//! Finds a stream by its id or its topics without a search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,14 +23,14 @@ pub struct StreamNames {
 struct Index {
     /// The streams that were last asked about.
     streams: SharedMap<Name, Stream>,
-    by_source: BTreeMap<Endpoint, BTreeSet<Name>>,
+    by_topic: BTreeMap<Endpoint, BTreeSet<Name>>,
     rule_bytes: usize,
 }
 
 impl StreamNames {
-    /// Streams that read a topic, in the order of their names.
-    pub(super) fn reading<'a>(&self, streams: &'a SharedMap<Name, Stream>, source: &Endpoint) -> Vec<&'a Stream> {
-        self.index(streams).by_source.get(source).into_iter().flatten().filter_map(|name| streams.get(name)).collect()
+    /// Streams that read or write a topic, in the order of their names.
+    pub(super) fn using<'a>(&self, streams: &'a SharedMap<Name, Stream>, topic: &Endpoint) -> Vec<&'a Stream> {
+        self.index(streams).by_topic.get(topic).into_iter().flatten().filter_map(|name| streams.get(name)).collect()
     }
 
     /// Sum of [`Stream::rule_bytes`].
@@ -46,18 +46,18 @@ impl StreamNames {
             if let Some(was) = change.before {
                 by_id.remove(&was.id);
                 index.rule_bytes -= was.rule_bytes();
-                if index
-                    .by_source
-                    .get_mut(&was.spec.source)
-                    .is_some_and(|names| names.remove(change.key) && names.is_empty())
-                {
-                    index.by_source.remove(&was.spec.source);
+                for end in [&was.spec.source, &was.spec.target] {
+                    if index.by_topic.get_mut(end).is_some_and(|names| names.remove(change.key) && names.is_empty()) {
+                        index.by_topic.remove(end);
+                    }
                 }
             }
             if let Some(is) = change.now {
                 by_id.insert(is.id, change.key.clone());
                 index.rule_bytes += is.rule_bytes();
-                index.by_source.entry(is.spec.source.clone()).or_default().insert(change.key.clone());
+                for end in [&is.spec.source, &is.spec.target] {
+                    index.by_topic.entry(end.clone()).or_default().insert(change.key.clone());
+                }
             }
         }
         index

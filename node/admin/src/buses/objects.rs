@@ -213,7 +213,7 @@ pub(crate) fn at_primary(view: &State, named: Option<&Endpoint>, command: BusCom
 pub(crate) async fn put_events(site: &AppState, bus: &BusSpec, events: &[NewEvent]) -> Vec<Written> {
     let cluster = &site.context.cluster;
     let is_leaving = |link: &Link| link.operation.as_ref().is_some_and(|operation| operation.to != link.primary);
-    if cluster.view().link_of(&bus.topic).is_some_and(|(link, _)| is_leaving(link)) {
+    if cluster.view().link_in_use(&bus.topic).is_some_and(is_leaving) {
         // Without a majority the events are stored all the same, and copied if the primary has changed.
         _ = tokio::time::timeout(ENDS_TIMEOUT, cluster.catch_up()).await;
     }

@@ -43,6 +43,7 @@ const SUBJECTS = {
   delayed: t("Delayed messages"),
   decision: t("Nodes"),
   rehearsal: t("Rehearsal"),
+  "other links": t("Other links"),
   objective: t("Objective"),
   rule: t("Failover rule"),
   buses: t("Event buses"),

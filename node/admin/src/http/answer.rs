@@ -186,6 +186,7 @@ pub fn status_of(code: ErrorCode) -> StatusCode {
         | Code::CannotSwitch
         | Code::CannotResolve
         | Code::DuplicateStream
+        | Code::LinksConflict
         | Code::AlreadyInitialised
         | Code::LastVoter
         | Code::NodeAlive

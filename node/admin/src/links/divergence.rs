@@ -9,6 +9,7 @@ use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::link::{Divergence, DivergentQueue};
 use causeway_core::command::{Command, OffsetRange};
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::link::Link;
 use causeway_core::partition::{Partition, PartitionId};
@@ -121,6 +122,12 @@ async fn look(
         return Ok((Vec::new(), false));
     }
     let standby = link.standby();
+    if view.is_comparing(link) {
+        let message = format!(
+            "what only {standby} has is not known until it answers and its topics are compared: ask again then"
+        );
+        return Err(Error::Node { code: ErrorCode::Busy, message });
+    }
     let client = connect(context, with_cluster(instances::find(view, standby.as_str())?)).await?;
     let primary = instances::find(view, link.primary.as_str())?.identity;
     let paused = view.selected_streams_from(link, standby).filter(|stream| stream.desired == DesiredState::Paused);
@@ -155,8 +162,13 @@ async fn of_queue(
     let next = checkpoint.source_next;
     let (found, is_cut) = from(client, &queue, next, (MOST_OF_A_QUEUE, bytes)).await?;
     let primary = LoopTarget::new(primary, &stream.spec.target.topic);
-    let own: Vec<&Record> =
-        found.iter().map(|found| &found.record).filter(|record| !came_from(record, primary)).collect();
+    let is_there = |record: &Record| {
+        partition
+            .overlap()
+            .and_then(|overlap| overlap.holds(record.queue_offset))
+            .unwrap_or_else(|| came_from(record, primary))
+    };
+    let own: Vec<&Record> = found.iter().map(|found| &found.record).filter(|record| !is_there(record)).collect();
     // If there is more after the section that was read, copies from the other instance at its end are skipped as well.
     let seen = found.last().map(|found| &found.record).filter(|_| is_cut);
     let (Some(first), Some(last)) = (own.first().copied().or(seen), seen.or(own.last().copied())) else {

@@ -54,7 +54,7 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
-    view.expect_switchable(&link.spec.name, OperationKind::Switchover, &to)?;
+    whole.expect_switchable(&link.spec.name, OperationKind::Switchover, &to)?;
     let _permit = app.probe_permit()?;
     let plan = plan(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link, &options).await?;
     if dry_run {
@@ -74,7 +74,7 @@ async fn failover(app: Data<AppState>, who: Identity, request: HttpRequest, path
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
-    view.expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
+    app.context.cluster.view().expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
     if let Some(why) = app.context.cluster.no_majority() {
         return Err(Error::Unavailable { why: format!("{why}; {}", by_hand(link)), leader: None, nothing_done: true });
     }

@@ -1,5 +1,7 @@
-//! The requests of migrations.
+//! The requests of migrations, and those that restore protection after a loss.
 
+use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::instance::ReplaceQuery;
 use causeway_api::migration::{AssessRequest, Assessment, FinishRequest, MigrationAccount, Reading};
 
 use super::Book;
@@ -9,4 +11,8 @@ pub(super) fn add(book: &mut Book) {
     book.add("POST /v1/migrations/NAME:assess", parts, 200, vec![answer]);
     let (parts, answer) = (book.change::<FinishRequest>(), book.of::<Reading<MigrationAccount>>());
     book.add("POST /v1/migrations/NAME:finish", parts, 200, vec![answer]);
+    let (query, answer) = (book.query::<ReplaceQuery>(), book.of::<ChangePlan>());
+    book.add("POST /v1/instances/NAME:replace", query, 200, vec![answer]);
+    let (query, answer) = (book.query::<ChangeQuery>(), book.of::<ChangePlan>());
+    book.add("POST /v1/links/NAME:refill", query, 200, vec![answer]);
 }

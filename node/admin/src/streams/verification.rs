@@ -15,10 +15,13 @@ use causeway_api::verification::{
 use causeway_core::error_code::ErrorCode;
 use causeway_core::findings::Findings;
 use causeway_core::ids::Incarnation;
+use causeway_core::link::Direction;
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
+use causeway_core::stream::Stream;
 use causeway_replication::verify::compare::{Mark, verify};
+use causeway_runtime::losses::Losses;
 use causeway_runtime::verification::pair::Pair;
 use futures::{StreamExt as _, TryStreamExt as _};
 
@@ -59,11 +62,32 @@ async fn last(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
     let view = who.view(site.context.cluster.view());
     let stream = streams::find(&view, &path)?;
     let _permit = site.probe_permit()?;
+    within_time(expect_filled(&site, &view, stream)).await?;
     // A queue that has ended cannot be read.
     let current = view.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over());
     let compared = futures::stream::iter(current).map(|(id, _)| last_of(&site, &view, id, messages));
     let partitions: Vec<_> = within_time(compared.buffered(CONCURRENCY).try_collect()).await?;
     Ok(json(&Verification { is_sound: partitions.iter().all(|found| found.findings.is_sound()), partitions }))
+}
+
+/// Fails if the target of a link lacks messages that the stream has left out or not reached. Its copies would not show
+/// that.
+async fn expect_filled(site: &AppState, view: &State, stream: &Stream) -> Result<(), Error> {
+    let Some(link) = view.link_of_stream(stream) else { return Ok(()) };
+    let at = &stream.spec.target.instance;
+    if !link.is_closed(at) && link.spec.direction == Direction::OneWay {
+        return Ok(());
+    }
+    if stream.comparing_since().is_some() || view.partitions_of(stream.id).any(|(_, partition)| partition.lacking() > 0)
+    {
+        let message = format!(
+            "{at} is still being filled, and lacks messages of topic {}: ask again later",
+            stream.spec.target.topic
+        );
+        return Err(Error::Node { code: ErrorCode::Busy, message });
+    }
+    let pair = Vec::from_iter([stream].into_iter().chain(view.opposite_of(stream)));
+    Ok(Losses::find(&site.context.instances, view, &pair, at).await?.expect_none(at)?)
 }
 
 async fn last_of(
@@ -95,6 +119,10 @@ async fn next(
         return Err(Error::field(ErrorCode::InvalidRequest, "cursor", message));
     }
     let _permit = site.probe_permit()?;
+    let is_first = cursor.is_none() && view.partitions_of(id.stream).next().is_some_and(|(first, _)| *first == id);
+    if let Some(stream) = view.stream_by_id(id.stream).filter(|_| is_first) {
+        within_time(expect_filled(&site, &view, stream)).await?;
+    }
     Ok(json(&within_time(part(&site, &view, &id, partition, cursor, messages.into())).await?))
 }
 

@@ -31,6 +31,9 @@ impl Evidence<'_> {
         if link.operation.is_some() || link.undecided || link.desired != DesiredState::Running {
             return Some("the link is paused, is being switched, or waits for a decision".to_owned());
         }
+        if !view.links_before(link).is_empty() || view.is_comparing(link) {
+            return Some("how much would be lost is not known".to_owned());
+        }
         let seen = |node: &NodeId, instance| self.reports.get(node)?.observations.get(instance).copied();
         if let Some((_, node)) = view.nodes.iter().find(|(id, _)| seen(id, primary) == Some(Observation::Answers)) {
             return Some(format!("{} still reaches {primary}", node.name));

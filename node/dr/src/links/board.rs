@@ -45,6 +45,7 @@ pub struct LinkBoard {
     drifts: Mutex<BTreeMap<LinkId, KnownDrift>>,
     compared: Mutex<BTreeMap<LinkId, Timestamp>>,
     rule_obstacles: Mutex<BTreeMap<LinkId, String>>,
+    comparisons: Mutex<BTreeMap<LinkId, String>>,
     /// Differences of users. They are only checked on request, so they are not counted.
     access: Mutex<BTreeMap<LinkId, KnownDrift>>,
 }
@@ -59,6 +60,21 @@ impl LinkBoard {
     /// Stores a result and returns the previous one.
     pub fn note(&self, link: LinkId, findings: Findings) -> Findings {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).insert(link, findings).unwrap_or_default()
+    }
+
+    /// Reason why this node could not compare some topics.
+    #[must_use]
+    pub fn comparison(&self, link: LinkId) -> Option<String> {
+        self.comparisons.lock().unwrap_or_else(PoisonError::into_inner).get(&link).cloned()
+    }
+
+    /// Stores that reason, and returns the previous one.
+    pub fn note_comparison(&self, link: LinkId, failure: Option<String>) -> Option<String> {
+        let mut all = self.comparisons.lock().unwrap_or_else(PoisonError::into_inner);
+        match failure {
+            Some(why) => all.insert(link, why),
+            None => all.remove(&link),
+        }
     }
 
     /// Remarks on the groups that this node syncs.
@@ -127,6 +143,7 @@ impl LinkBoard {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.compared.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.rule_obstacles.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
+        self.comparisons.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.clients.keep_current(view);
         self.traffic.keep_current(view);
         for known in [&self.drifts, &self.access] {

@@ -163,7 +163,9 @@ pub async fn watch<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, 
         sleep(INTERVAL).await;
         let view = proposer.view();
         looked.retain(|id, at| at.elapsed() < CHECK_INTERVAL && view.link_by_id(*id).is_some());
-        let is_steady = |link: &&Link| link.desired == DesiredState::Running && link.operation.is_none();
+        let is_steady = |link: &&Link| {
+            link.desired == DesiredState::Running && link.operation.is_none() && !link.extensions.is_spare
+        };
         for link in view.links.values().filter(is_steady) {
             if looked.contains_key(&link.id) {
                 continue;

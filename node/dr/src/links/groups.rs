@@ -7,6 +7,7 @@
 //! With a two-way link, the target's queues also hold messages that were produced there. The group has consumed such a
 //! message if it has consumed its copy at the source.
 
+mod common;
 mod due;
 mod queues;
 mod tables;

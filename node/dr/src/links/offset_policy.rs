@@ -137,7 +137,15 @@ pub(super) fn first_homes(
 ) -> BTreeMap<GroupTopic, Name> {
     let room = MAXIMUM_HOMES.saturating_sub(link.homes.len());
     let new = looks.iter().filter(|(place, _)| !link.homes.contains_key(*place)).take(room);
-    let home = |look: &GroupLook| if look.is_present { target } else { source };
+    // After a reset, the offsets at the standby are those that earlier streams left there.
+    let is_behind = |standing: &TargetOffsets| standing.found <= Some(standing.wanted);
+    let continues = |look: &GroupLook| {
+        link.extensions.compares_topics
+            && look.standings.iter().all(is_behind)
+            && look.standings.iter().any(|standing| !standing.passed.is_empty())
+    };
+    let is_inherited = |look: &GroupLook| link.is_closed(target) && (link.owns_standby() || continues(look));
+    let home = |look: &GroupLook| if look.is_present && !is_inherited(look) { target } else { source };
     new.map(|(place, look)| (place.clone(), home(look).clone())).collect()
 }
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::{LinkId, NodeId};
+use causeway_core::ids::{LinkId, NodeId, Timestamp};
 use causeway_core::link::{CopyDirection, GroupTopic, Link, MAXIMUM_HOMES};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
@@ -58,7 +58,7 @@ use crate::links::rounds;
 use crate::links::shared_queues::SharedQueues;
 use crate::links::stream_groups::{StreamGroups, named_at};
 use crate::links::turns::Turns;
-use crate::links::written_offsets::{Changes, Corrector, commit, written};
+use crate::links::written_offsets::{Changes, Corrector, commit, inherited, written};
 
 /// Time between the starts of two comparisons of a link. An offset is to arrive within two seconds of its commit,
 /// and may also wait for a checkpoint and for the comparison itself.
@@ -79,6 +79,8 @@ const CONCURRENCY: usize = 16;
 /// State of one direction of a link, kept between comparisons.
 #[derive(Debug, Default)]
 struct SyncState {
+    /// The reset of the link after which all this was found.
+    reset_at: Option<Timestamp>,
     compared: Compared,
     translator: OffsetTranslator,
     pops: Pops,
@@ -156,7 +158,9 @@ async fn sync<P: Proposer + Sync>(keeping: &Keeping<P>, id: LinkId, mut memories
     let view = keeping.proposer.view();
     let Some(link) = view.link_by_id(id).filter(|link| keeps_groups(link)) else { return memories };
     let visits = link.copy_directions().into_iter().map(|way| {
-        let mut memory = memories.remove(way.0).unwrap_or_default();
+        let mut memory =
+            memories.remove(way.0).filter(|memory| memory.reset_at == link.extensions.reset_at).unwrap_or_default();
+        memory.reset_at = link.extensions.reset_at;
         let visitor = Visitor { keeping, view: &view, link, way };
         async move {
             let before = std::mem::take(&mut memory.remarks).failures;
@@ -236,7 +240,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 Some(_) => {
                     let held_back = memory.pops.reported(&ends.source_names.full(&place.group));
                     memory.remarks.held_back.extend(held_back.map(|why| (place.group.clone(), why)));
-                    let written = |standing: &TargetOffsets| written(&now, &place.group, standing);
+                    let written = |standing: &TargetOffsets| {
+                        written(&now, &place.group, standing).or_else(|| inherited(&now, link, target, standing))
+                    };
                     let judgement = judge(&place.group, look, &memory.noted, written, self.link.copies_both_ways());
                     if look.standings.iter().any(|standing| standing.found != Some(standing.wanted)) {
                         memory.compared.due.add([place.group.clone()]);

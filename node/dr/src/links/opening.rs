@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use crate::links::proof::brokers::{probe_topic, refusal};
 use crate::links::routes::{Routes, Table, Tables, read_table};
-use crate::links::scope::{all_topics_at, brokers_at, topics_at};
+use crate::links::scope::{brokers_at, topics_at, topics_to_open};
 use crate::links::switchover_driver::{SwitchoverDriver, within_step};
 use crate::links::{CONCURRENCY, client_with_masters};
 
@@ -108,7 +108,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         writable: bool,
     ) -> Result<Changed, String> {
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
-        let topics = Vec::from_iter(if writable { all_topics_at(view, link, at) } else { topics_at(view, link, at) });
+        let topics = Vec::from_iter(if writable { topics_to_open(view, link, at) } else { topics_at(view, link, at) });
         let change = Change {
             client: &client,
             topics: &topics,

@@ -8,6 +8,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
+use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::{Client, Error, Queue, TopicSettings};
 use causeway_runtime::connections::ClientPool;
@@ -90,7 +91,12 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
     let unread = counts.buffered(CONCURRENCY).try_collect().await.map_err(failed)?;
     let is_closed = |topic: &String| {
         let mut shown = routes.listings.values().filter_map(|listing| listing.routes.get(topic.as_str()));
-        shown.any(|route| route.writable_queues().is_empty())
+        let is_passed_on = || {
+            view.links_at(&Endpoint { instance: at.clone(), topic: topic.clone() })
+                .iter()
+                .any(|(other, _)| other.is_closed(at))
+        };
+        shown.any(|route| route.writable_queues().is_empty()) && !is_passed_on()
     };
     let followed: BTreeSet<_> = view.streams_from(&link.spec.name, at).map(|stream| &stream.spec.source).collect();
     let unfollowed = listed?.selected.into_iter().filter(|found| !followed.contains(&found.source));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
-use causeway_core::topic::DEAD_LETTER_PREFIX;
+use causeway_core::topic::{DEAD_LETTER_PREFIX, Endpoint};
 
 use crate::links::bus_topics;
 
@@ -21,20 +21,23 @@ pub fn all_topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
     let sources = view.selected_streams_from(link, at).map(|stream| stream.spec.source.topic.clone());
     let targets =
         view.selected_streams_from(link, link.other_instance(at)).map(|stream| stream.spec.target.topic.clone());
-    sources.chain(targets).filter(|topic| !topic.starts_with(DEAD_LETTER_PREFIX)).collect()
+    let pending = view.pending_topics(link).map(|found| view.topic_at(link, &found.topic, at).topic);
+    sources.chain(targets).chain(pending).filter(|topic| !topic.starts_with(DEAD_LETTER_PREFIX)).collect()
 }
 
-/// Brokers that have the link's topics at one of its instances. A broker whose queues have ended or are retired may be
-/// gone for good.
+/// Brokers that have the link's topics at one of its instances.
 #[must_use]
 pub fn brokers_at<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet<&'a str> {
-    let sources = view.selected_streams_from(link, at).flat_map(|stream| view.partitions_of(stream.id));
-    let other = link.other_instance(at);
-    let targets = view.selected_streams_from(link, other).flat_map(|stream| view.partitions_of(stream.id));
-    let sources = sources.filter(|(_, partition)| !partition.queue.phase.is_over());
-    let sources = sources.map(|(id, partition)| partition.source_broker(id));
-    // `collect` would sort the names of all partitions first.
-    let mut brokers = BTreeSet::new();
-    brokers.extend(sources.chain(targets.map(|(_, partition)| partition.target.broker.as_str())));
-    brokers
+    view.brokers_of_link(link, at)
+}
+
+/// Full names of the topics that a link opens. One that only waits to close its standby leaves those alone that another
+/// link has closed, or is moving.
+pub(super) fn topics_to_open(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
+    let mut topics = all_topics_at(view, link, at);
+    topics.retain(|topic| {
+        let end = Endpoint { instance: at.clone(), topic: topic.clone() };
+        link.is_moving() || view.links_at(&end).iter().all(|(other, _)| !other.is_closed(at) && !other.is_moving())
+    });
+    topics
 }

@@ -80,7 +80,7 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
             _ = ticks.tick() => {
                 let view = driver.proposer.view();
                 memories.retain(|id, _| view.link_by_id(*id).is_some_and(|link| link.operation.is_some()));
-                let is_mine = |link: &&Link| conductor(&view, link) == Some(driver.me) && !busy.contains(&link.id);
+                let is_mine = |link: &&Link| conducts(&view, link, driver.me) && !busy.contains(&link.id);
                 let mine: Vec<Link> = view.links.values().filter(is_mine).cloned().collect();
                 for link in mine.into_iter().filter(|_| driver.lease.is_valid_now()) {
                     busy.insert(link.id);
@@ -117,6 +117,12 @@ pub(super) async fn within_step<T>(
         _ = view.wait_for(|view| is_step_over(view, link)) => Err("another node goes on with it".to_owned()),
         checked = check => Ok(checked),
     }
+}
+
+/// True if a node drives a link's operation. All do while its new streams have no partitions.
+fn conducts(view: &State, link: &Link, node: NodeId) -> bool {
+    conductor(view, link)
+        .map_or(link.operation.is_some() && link.extensions.reset_at.is_some(), |conductor| conductor == node)
 }
 
 /// Node that drives a link's operation; `None` if there is no operation.
@@ -200,8 +206,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let now = self.proposer.view();
         let current = now.links.get(&link.spec.name).filter(|current| current.id == link.id);
         self.lease.is_valid_now()
-            && current
-                .is_some_and(|current| step_of(current) == step_of(link) && conductor(&now, current) == Some(self.me))
+            && current.is_some_and(|current| step_of(current) == step_of(link) && conducts(&now, current, self.me))
     }
 
     /// Succeeds once no broker and no name server offers the link's topics to producers.

@@ -4,6 +4,7 @@
 //! topic found by several nodes gets one stream. A deleted topic keeps its stream, and nothing is ever deleted at the
 //! target: only people know whether the deletion was intended.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -95,7 +96,7 @@ impl Grounds {
 /// Follows topics until the node stops.
 pub async fn keep<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, board: Arc<LinkBoard>) {
     let (proposer, instances, board) = (&proposer, &instances, &board);
-    let is_running = |link: &Link| link.desired == DesiredState::Running;
+    let is_running = |link: &Link| link.desired == DesiredState::Running && !link.extensions.is_spare;
     let links = || {
         let view = proposer.view();
         board.keep_current(&view);
@@ -150,6 +151,8 @@ async fn follow<P: Proposer>(
 ) -> Findings {
     let mut findings = Findings::default();
     // First, so that a lost source delays neither these nor the search at the primary.
+    let pending = proposer.view().pending_topics(link).collect();
+    give_streams(proposer, link, pending, refused, &mut findings).await;
     let back = proposer.view().topics_without_reverse_stream(link);
     give_streams(proposer, link, back, refused, &mut findings).await;
     let own = ways(&link.spec);
@@ -175,8 +178,15 @@ async fn follow<P: Proposer>(
         let topics = Topics { selected, ..topics };
         // Compares with the latest state: another node may have been faster.
         let mut news = news(&proposer.view(), link, way.0, topics, &mut findings);
-        if !own.contains(&way) {
-            news = without_residents(instances, link, news, refused, &mut findings).await;
+        if !own.contains(&way) || link.extensions.declared.is_some() {
+            let (view, siblings) = (&*view, LazyCell::new(|| view.neighbours(link, way.0)));
+            let is_shared = |found: &mut FoundTopic| {
+                view.links_at(&found.source)
+                    .iter()
+                    .any(|(other, _)| siblings.iter().any(|sibling| sibling.id == other.id))
+            };
+            let shared = Vec::from_iter(news.extract_if(.., is_shared));
+            news = [shared, without_residents(instances, link, news, refused, &mut findings).await].concat();
         }
         give_streams(proposer, link, news, refused, &mut findings).await;
     }
@@ -192,7 +202,7 @@ async fn without_residents(
     refused: &mut Refused,
     findings: &mut Findings,
 ) -> Vec<FoundTopic> {
-    let (source, target, mut born) = (&link.spec.source, &link.spec.target, Vec::new());
+    let mut born = Vec::new();
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     for found in topics {
         if is_delay_topic(&found.topic) {
@@ -208,6 +218,7 @@ async fn without_residents(
             {
                 Ok(Ok(false)) => born.push(found.clone()),
                 Ok(Ok(true)) => {
+                    let (source, target) = (&found.target.instance, &found.source.instance);
                     let why =
                         format!("it was in use at {target} before the move: exclude it, or create it at {source}");
                     refused.insert(found.source.clone(), (why, Instant::now()));
@@ -291,7 +302,10 @@ fn news(view: &State, link: &Link, source: &Name, topics: Topics, findings: &mut
                 .all(|(id, partition)| partition.queue.phase.is_over() || present.contains(partition.source_broker(id)))
         };
         // A topic that the link no longer selects is not reported.
-        let is_gone = !all.contains(&stream.spec.source.topic) && link.spec.selects_stream(stream) && is_known();
+        let is_gone = !all.contains(&stream.spec.source.topic)
+            && link.spec.selects_stream(stream)
+            && stream.comparing_since().is_none()
+            && is_known();
         if let Some(member) = stream.link.as_ref().filter(|_| is_gone) {
             findings.gone.insert(member.topic.clone());
         }

@@ -94,6 +94,11 @@ fn of_others(view: &State, link: &LinkSpec, target: &Name) -> BTreeSet<String> {
     let instances = aliases(view, target);
     let others =
         view.streams.values().filter(|stream| stream.link.as_ref().is_none_or(|member| member.link != link.name));
+    // Links that follow each other share their new topics too.
+    let own = view.links.get(&link.name);
+    let mut siblings = own.map(|own| view.neighbours(own, target)).unwrap_or_default();
+    siblings.retain(|other| other.extensions.reset_at.is_some() || own.is_some_and(|own| view.can_follow(own, other)));
+    let others = others.filter(|stream| !siblings.iter().any(|other| stream.is_of_link(&other.spec.name)));
     // The source topic of another link moves with that one.
     let ends = others.flat_map(|stream| [Some(&stream.spec.target), stream.link.as_ref().map(|_| &stream.spec.source)]);
     let here = ends.flatten().filter(|end| instances.contains(&end.instance));

@@ -15,6 +15,10 @@ use causeway_runtime::queue_life::can_be_consumed;
 use crate::links::groups::{Offsets, TopicQueue};
 use crate::links::offset_translator::Found;
 
+/// Start of the passed messages in a queue that was compared: its spans hold a group back where that is needed. The
+/// range is never empty, so the group gets its first offset also in an empty queue.
+pub(super) const BEFORE_ALL: i64 = -1;
+
 /// A partition that copies a queue of the target to the source.
 pub(super) struct WayBack<'a> {
     /// Name without the instance's namespace.
@@ -53,7 +57,8 @@ impl WayBack<'_> {
     /// copying started have no copy, so the range starts after them and the group has to consume them at the target.
     pub(super) fn passed(&self, found: &Found, consumed: &Offsets) -> Option<Result<Range<i64>, String>> {
         let end = found.get(self.id)?.get(consumed.get(&self.copies)?)?.clone().transpose()?;
-        let first = self.partition.activations.first().map(|first| first.from);
+        let first =
+            self.partition.overlap().map(|_| BEFORE_ALL).or(self.partition.activations.first().map(|first| first.from));
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
 }

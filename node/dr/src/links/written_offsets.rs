@@ -12,6 +12,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::group_offset::{MAXIMUM_GROUP_OFFSETS, MAXIMUM_GROUP_OFFSETS_PER_COMMAND, WrittenOffset};
 use causeway_core::ids::NodeId;
 use causeway_core::link::{CopyDirection, Link};
+use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
@@ -38,6 +39,17 @@ pub fn written(view: &State, group: &str, standing: &TargetOffsets) -> Option<Wr
     let nearest = records.max_by_key(|written| (is_there(written), written.offset))?;
     let retired = standing.retired.iter().filter_map(|id| record_in(view, id, group));
     std::iter::once(nearest).chain(retired).find(is_there).or(Some(nearest))
+}
+
+/// An offset that a standby had before its topic was compared counts as the link's own: an earlier stream wrote it, or
+/// it is from a backup, where it can be ahead of the messages.
+pub(super) fn inherited(view: &State, link: &Link, at: &Name, standing: &TargetOffsets) -> Option<WrittenOffset> {
+    let was_compared = standing
+        .consumed
+        .iter()
+        .any(|(id, _)| view.partitions.get(id).is_some_and(|partition| partition.overlap().is_some()));
+    let is_unused = link.owns_standby() && link.is_closed(at) && link.extensions.moved_at < link.extensions.reset_at;
+    standing.found.filter(|_| was_compared && is_unused).map(|offset| WrittenOffset { offset, replaced: None })
 }
 
 fn record_in(view: &State, partition: &PartitionId, group: &str) -> Option<WrittenOffset> {

@@ -50,14 +50,16 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>) {
     let Sources { view, node, everywhere, links, monitor, now } = *sources;
     monitor.want();
     let is_reporting = acts(node);
-    for name in view.links.keys() {
+    // A spare has no RPO and no standby to alert on.
+    let active = || view.links.iter().filter(|(_, link)| !link.extensions.is_spare);
+    for (name, _) in active() {
         page.count(&names::LINK_REPORTING, &[("link", name.as_str())], u64::from(is_reporting));
     }
     if !is_reporting || view.links.is_empty() {
         return;
     }
     let streams = by_link(survey(view, everywhere));
-    for (name, link) in &view.links {
+    for (name, link) in active() {
         let own = ("link", name.as_str());
         committed(page, own, link);
         copying(page, own, link, streams.get(name).map_or(&[][..], Vec::as_slice), now);

@@ -1,5 +1,6 @@
 //! Plans a failover, which opens the standby of a link without waiting for its primary.
 
+use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::links::liveness::{REQUEST_TIMEOUT, answering_brokers};
 use crate::links::proof::{Proof, prove};
 use crate::readiness::applications::{ROUTE_INTERVAL, noticed_within};
 use crate::readiness::buses;
+use crate::readiness::other_links;
 use crate::summary::{figures, surveys};
 use crate::text::joined;
 
@@ -72,6 +74,8 @@ pub struct Findings {
     silent_at_primary: Option<BTreeSet<String>>,
     pub silent_at_standby: BTreeSet<String>,
     standby: Standby,
+    /// An instance that still answers, and from which other links copy to the primary.
+    alive_before: Option<Name>,
 }
 
 /// Loss of a failover now: the age of the oldest message in seconds, and the number of known ones.
@@ -79,7 +83,9 @@ pub fn loss(context: &Context, view: &State, link: &Link, streams: &[StreamSurve
     let LinkFigures { rpo_seconds, lag_messages, .. } = figures(context, link, streams, clock::now());
     // The metrics do not include paused streams, which may have a larger lag.
     let is_known =
-        view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running);
+        view.selected_streams_from(link, &link.primary).all(|stream| stream.desired == DesiredState::Running)
+            && !view.is_comparing(link)
+            && context.cluster.view().links_before(link).is_empty();
     let lost = rpo_seconds.filter(|_| is_known).map(|seconds| seconds.max(0.0).ceil());
     (lost.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(|lost| lost.as_secs()), lag_messages)
 }
@@ -112,7 +118,13 @@ impl Findings {
         let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
         let (lost_seconds, lag_messages) = loss(context, view, link, &streams);
         let (silent_at_primary, silent_at_standby) = (at_primary.ok(), at_standby?);
-        Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, standby })
+        let whole = context.cluster.view();
+        let before = whole.links_before(link);
+        let answers =
+            join_all(before.iter().map(|before| answering_brokers(&context.instances, &whole, &before.primary))).await;
+        let alive_before =
+            before.iter().zip(answers).find(|(_, answer)| answer.is_ok()).map(|(before, _)| before.primary.clone());
+        Ok(Self { lost_seconds, lag_messages, silent_at_primary, silent_at_standby, standby, alive_before })
     }
 
     /// Starts the failover.
@@ -137,7 +149,15 @@ impl Findings {
     /// Reason to fail over only with `force`.
     pub fn objection(&self, link: &Link) -> Option<String> {
         let alive = self.silent_at_primary.as_ref().map(|silent| objection(&link.primary, silent));
-        alive.or_else(|| self.standby.objection(link))
+        let before = || {
+            self.alive_before.as_ref().map(|at| {
+                format!(
+                    "{at} answers, and {} only passes its messages on; --force fails over all the same",
+                    link.primary
+                )
+            })
+        };
+        alive.or_else(before).or_else(|| self.standby.objection(link))
     }
 
     pub fn copy_back(&self, view: &State, link: &Link) -> Option<Command> {
@@ -173,6 +193,7 @@ impl Findings {
                 .to_owned()
         }));
         effects.extend(self.standby.warnings(link));
+        effects.extend(other_links::effects(asker, link, OperationKind::Failover));
         effects.extend(buses::warnings(asker.view, link, asker.sees_everything));
         MovePlan { dry_run: true, effects, route_seconds: 0, lost_seconds: self.lost_seconds, followers }
     }

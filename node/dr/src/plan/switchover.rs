@@ -9,6 +9,7 @@ use causeway_api::readiness::Verdict;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
+use causeway_core::operation::OperationKind;
 use causeway_core::run_state::RunState;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::StreamSurvey;
@@ -22,6 +23,7 @@ use crate::links::liveness::answering_brokers;
 use crate::links::primary::Primary;
 use crate::links::scope::topics_at;
 use crate::readiness::applications::ROUTE_INTERVAL;
+use crate::readiness::other_links;
 use crate::readiness::{Assessment, assess, buses};
 use crate::summary::surveys;
 use crate::text::{counted, joined, named};
@@ -219,6 +221,7 @@ pub async fn plan(
     let followers = findings.cost(route_seconds);
     effects.extend(followers.map(announced));
     effects.push("from then on messages are copied both ways".to_owned());
+    effects.extend(other_links::effects(asker, link, OperationKind::Switchover));
     effects.extend([findings.delays, findings.warnings, buses::warnings(view, link, asker.sees_everything)].concat());
     Ok(MovePlan { dry_run: true, effects, route_seconds, lost_seconds: findings.is_whole.then_some(0), followers })
 }

@@ -37,12 +37,11 @@ impl Users {
         let (mut users, is_linked, primary) = (Self::default(), membership(view, link), aliases(view, &link.primary));
         for object in view.catalog.objects() {
             for topic in object.topics() {
-                if view.counterpart(link, topic).is_some() {
+                let used = view.primary_of(topic);
+                if [topic, &used].into_iter().any(|topic| view.counterpart(link, topic).is_some()) {
                     users.follow.insert(object.id().to_string());
                     continue;
                 }
-                // A topic that has followed another link follows no second one.
-                let used = view.primary_of(topic);
                 let is_unprotected = view.link_of(topic).is_none() && primary.contains(&topic.instance);
                 let is_closable = is_linked(&used) && (used != *topic || view.link_of(topic).is_none());
                 if is_unprotected || is_closable {
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bus_that_has_followed_one_link_is_not_protected_by_the_next() {
+    fn a_bus_that_has_followed_one_link_is_protected_by_the_next() {
         let mut view = with_a_bus("qingdao");
         view.links.get_mut(&name("dr")).unwrap().primary = name("hohhot");
         let mut next = view.links[&name("dr")].clone();
@@ -154,7 +153,7 @@ mod tests {
         stream.link.as_mut().unwrap().link = name("next");
         view.streams.insert(name("next.events"), stream);
         let found = check(&view, &next, true).next().unwrap();
-        assert!(found.verdict == Verdict::AtRisk && found.message.ends_with(": bus shop"), "{}", found.message);
+        assert!(found.verdict == Verdict::Ready && found.message.contains(": bus shop"), "{}", found.message);
     }
 
     #[test]

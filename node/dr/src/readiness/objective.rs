@@ -10,6 +10,7 @@ use causeway_runtime::status::survey::StreamSurvey;
 use causeway_runtime::telemetry::rates::{lag_messages, worst_rpo_seconds};
 
 use crate::links::primary::Primary;
+use crate::summary::is_comparing;
 
 /// Data that the loss of the primary would cost now. Each figure is none if it is unknown for some queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -21,6 +22,9 @@ pub struct Loss {
 impl Loss {
     /// Counts paused streams too: their messages would be lost as well.
     pub fn of(link: &Link, streams: &[StreamSurvey<'_>], now: Timestamp) -> Self {
+        if is_comparing(link, streams) {
+            return Self::default();
+        }
         let mut figures: Vec<&PartitionFigures> = Vec::new();
         for stream in streams.iter().filter(|stream| protects(link, stream)) {
             if stream.partitions.is_empty() || stream.current().any(|partition| partition.figures.is_none()) {

@@ -7,6 +7,7 @@ use causeway_core::ids::LinkId;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationStep;
+use causeway_core::outcome::{Refusal, SwitchRefusal};
 use causeway_replication::request_error::RequestError;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
@@ -38,6 +39,11 @@ impl Compared<'_> {
         goes_on: &(dyn Fn() -> bool + Sync),
     ) -> Result<Left, C::Error> {
         let Self { link, scope, ends, before } = *self;
+        if link.extensions.is_spare {
+            // Its target may be the primary.
+            let refusal = Refusal::CannotSwitch { link: link.spec.name.clone(), why: SwitchRefusal::Spare };
+            return Err(RequestError::new(refusal.code(), refusal.to_string()).into());
+        }
         let is_due =
             |found: &&Difference| matches!(found.remedy, Remedy::Align(_)) && !in_use.contains_key(&found.setting);
         let due: Vec<&Difference> = before.differences.iter().filter(is_due).collect();

@@ -20,6 +20,7 @@ use crate::read::source::Reader;
 use crate::read::start::first_place;
 use crate::recover::tail::CopyFinder;
 use crate::request_error::RequestError;
+use crate::transform::content::TargetContent;
 use crate::transform::passed::LoopTarget;
 use crate::transform::property_writer::PropertyWriter;
 use crate::transform::rulebook::{LARGEST_MESSAGE_BYTES, RuleContext, Rulebook, USUAL_MESSAGE_BYTES};
@@ -88,7 +89,10 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         };
         let rules =
             Rulebook::new(&job.spec.rules, &job.earlier_rules, context).map_err(PartitionExit::source_unavailable)?;
-        let rules = rules.of(job.stream).sharing(job.lane_filter);
+        let rules = rules
+            .of(job.stream)
+            .sharing(job.lane_filter)
+            .with_content(&TargetContent::new(&job.partition, job.target_emptied_at));
         let copies = PropertyWriter::new(topic, stamp);
         let letters = PropertyWriter::new(topic, |topic| stamp(topic).with_kind(Kind::DeadLetter));
         let mut batcher = Batcher::new(rules, copies, limits(&job, message_bytes), Arc::clone(&job.buffers));

@@ -46,6 +46,8 @@ pub struct OffsetMap {
     began: Option<i64>,
     /// Whether copying began after the copies of another cluster; none until that matters.
     has_adopted: Option<bool>,
+    /// There is no copy before this target offset.
+    copies_from: i64,
     found: BTreeMap<i64, i64>,
     missed: BTreeMap<i64, (RequestError, Instant)>,
     /// Source offsets by target offset, for the opposite direction.
@@ -85,7 +87,8 @@ impl OffsetMap {
             own,
             target: Self::life(partition),
             began: Self::began(partition),
-            has_adopted: None,
+            has_adopted: partition.overlap().map(|_| false),
+            copies_from: partition.overlap().map_or(0, |overlap| overlap.copies_from),
             found,
             missed,
             passed,
@@ -159,7 +162,7 @@ impl OffsetMap {
         if let Some((failure, _)) = self.missed.get(&offset).filter(|(_, at)| at.elapsed() < RETRY_INTERVAL) {
             return Err(failure.clone());
         }
-        let minimum = queue.minimum().await?;
+        let minimum = queue.minimum().await?.max(self.copies_from);
         let found = Search { queue, own: &self.own, offset, last, reads: 0 }.run(minimum).await;
         if let Ok(first) = found
             && self.began.is_some_and(|began| offset < began)
@@ -216,7 +219,7 @@ impl OffsetMap {
             return Ok(0);
         }
         let mut search = Search { queue, own: &self.own, offset: 0, last, reads: 0 };
-        let copies = search.copies(consumed, last.target_offset.saturating_add(1), 1).await?;
+        let copies = search.copies(consumed.max(self.copies_from), last.target_offset.saturating_add(1), 1).await?;
         let found = copies.first().map_or(0, |copy| copy.previous_copy_end);
         self.passed.insert(consumed, found);
         Ok(found)
@@ -238,7 +241,7 @@ impl OffsetMap {
             return Ok(passed);
         };
         let mut search = Search { queue, own: &self.own, offset: 0, last, reads: 0 };
-        let copies = search.copies(consumed, last.target_offset.saturating_add(1), 1).await?;
+        let copies = search.copies(consumed.max(self.copies_from), last.target_offset.saturating_add(1), 1).await?;
         Ok(copies.first().map_or(passed, |copy| copy.place.source_offset))
     }
 

@@ -13,6 +13,7 @@ use causeway_rules::tag::TagExpression;
 
 use crate::topic_name::RETRY_PREFIX;
 use crate::traces::Outcome;
+use crate::transform::content::TargetContent;
 use crate::transform::given::GivenTo;
 use crate::transform::lane_filter::Share;
 use crate::transform::passed::LoopTarget;
@@ -67,11 +68,20 @@ pub struct Filter {
     /// The stream itself. Its own copies can only appear at the source if source and target are the same topic with
     /// different names.
     own: Option<StreamKey>,
+    pub(super) content: TargetContent,
 }
 
 impl Filter {
     pub fn new(tags: TagExpression, target: LoopTarget) -> Self {
-        Self { tags, target, provenance: Mark::new(PROPERTY), lane_filter: None, already_delivered: None, own: None }
+        Self {
+            tags,
+            target,
+            provenance: Mark::new(PROPERTY),
+            lane_filter: None,
+            already_delivered: None,
+            own: None,
+            content: TargetContent::default(),
+        }
     }
 
     /// Also excludes messages that failovers delivered to the target.
@@ -99,6 +109,9 @@ impl Filter {
         if self.already_delivered.as_ref().is_some_and(|delivered| delivered.holds(record)) {
             return Verdict::Looped;
         }
+        if let Some(is_held) = self.content.holds(record) {
+            return if is_held { Verdict::Looped } else { Verdict::Keep(self.origin(record)) };
+        }
         match self.past(record) {
             Past::Copied(past) if past.chain.len() >= HOP_LIMIT => Verdict::Looped,
             Past::Copied(past) if self.has_passed(record, &past) && !is_sent_back(record) => Verdict::Looped,
@@ -109,7 +122,20 @@ impl Filter {
     fn has_passed(&self, record: &Record, past: &Provenance<'_>) -> bool {
         let made = past.stream;
         let is_own = self.own.is_some_and(|own| (own.cluster, own.stream) == (made.cluster, made.stream));
-        is_own || self.target.is_passed(record, past)
+        is_own || (self.target.is_passed(record, past) && !self.content.has_lost(record, past, self.target.instance))
+    }
+
+    /// History without the instances after the first. Each refill would make it longer, up to the limit of hops.
+    #[cold]
+    fn origin<'a>(&self, record: &'a Record) -> Past<'a> {
+        let mut past = self.past(record);
+        if let Past::Copied(copy) = &mut past
+            && copy.chain.len() > 1
+        {
+            copy.chain.truncate(1);
+            copy.topic = "".into();
+        }
+        past
     }
 
     /// History of a message before it reached the source.

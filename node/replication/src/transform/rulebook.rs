@@ -14,6 +14,7 @@ use causeway_rules::rule_set::{Fate, Fault, RuleSet};
 use causeway_rules::transform::Limits;
 
 use crate::request_error::RequestError;
+use crate::transform::content::TargetContent;
 use crate::transform::filter::{Filter, Past, Verdict};
 use crate::transform::given::GivenTo;
 use crate::transform::lane_filter::Share;
@@ -123,6 +124,13 @@ impl Rulebook {
     /// Restricts the rules to a lane.
     pub(crate) fn sharing(mut self, lane_filter: Option<Share>) -> Self {
         self.filters().for_each(|filter| filter.set_lane_filter(lane_filter));
+        self
+    }
+
+    /// Decides by what the target holds, where that is known.
+    #[must_use]
+    pub fn with_content(mut self, content: &TargetContent) -> Self {
+        self.filters().for_each(|filter| filter.content = content.clone());
         self
     }
 

@@ -162,6 +162,8 @@ impl Subject<'_> {
     ) -> Result<Option<Mark>, RequestError> {
         let Some((checkpoint, last)) = self.reached() else { return Ok(None) };
         let begun = self.partition.activations.first().map_or(0, |first| first.from);
+        // Only the last overlap is kept.
+        let begun = self.partition.overlap().map_or(begun, |overlap| overlap.compared.start.max(begun));
         let first = begun.max(self.known_from).max(source.minimum().await?);
         let mut places = OffsetMap::new(self.stream.cluster, self.id, self.partition);
         let mut unproven = None;
@@ -262,6 +264,10 @@ impl Subject<'_> {
             };
             for record in records.iter().take_while(|record| record.queue_offset < to) {
                 if self.lane_filter.is_none_or(|share| share.takes(record)) {
+                    // The overlap can include own copies whose progress was not committed.
+                    if self.partition.overlap().and_then(|overlap| overlap.holds(record.queue_offset)) == Some(true) {
+                        stretch.copies.remove(&record.queue_offset);
+                    }
                     stretch.judge(record, self.rules.try_on(record));
                     newest = newest.max(Some(record.store_timestamp));
                 }

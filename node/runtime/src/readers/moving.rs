@@ -241,6 +241,7 @@ impl<'a> Translator<'a> {
         let back = self.back.iter().find(|back| back.source == name);
         let earlier = self.earlier(&queue, back, end).await?;
         let own = self.first_own(&queue, back).await?.max(earlier.map_or(0, |earlier| earlier.position.next)).min(end);
+        let own = self.first_common(&id).map_or(own, |common| common.min(own));
         let start = self
             .new
             .offset_at(&queue.queue, self.run.reader.from.0)
@@ -258,6 +259,19 @@ impl<'a> Translator<'a> {
             (first, missing) = (first.min(offset), missing + lacks);
         }
         Ok(Translated { queue: name, own, copies: first..end, replay: self.replay(&queue, &forth).await?, missing })
+    }
+
+    /// The first unread message of a queue that was there before the link copied to it.
+    fn first_common(&self, queue: &QueueId) -> Option<i64> {
+        let limits = self.forth.iter().flat_map(|copied| {
+            let next = self
+                .position(&copied.source)
+                .map_or(0, |position| position.next)
+                .min(self.run.reader.copies_done(&copied.source).unwrap_or(i64::MAX));
+            let spans = copied.partition.overlap().into_iter().flat_map(|overlap| &overlap.spans);
+            spans.filter(|span| span.queue == *queue).filter_map(move |span| span.limit(next, None))
+        });
+        limits.min()
     }
 
     /// Where the reader was in a queue when it left the new primary, if the queue still has the same messages.
@@ -318,6 +332,8 @@ impl<'a> Translator<'a> {
     ) -> Result<(i64, u64), RequestError> {
         let Some(Position { next, .. }) = self.position(&copied.source) else { return Ok((start, 0)) };
         let began = copied.partition.activations.first().map_or(0, |first| first.from);
+        let common = copied.partition.overlap().into_iter().flat_map(|overlap| &overlap.spans);
+        let began = common.map(|span| span.source.start).fold(began, i64::min);
         if copied.checkpoint.last_copy.is_none_or(|last| last.source_offset < next) {
             return Ok((copied.checkpoint.target_next.max(start), distance(next, began)));
         }

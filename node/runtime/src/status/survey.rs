@@ -262,6 +262,13 @@ pub fn partition_condition(
         let state = if runs { RunState::Pausing } else { RunState::Paused };
         return plain(state, stream.changed_at, None);
     }
+    if let Some(since) = stream.comparing_since() {
+        return plain(
+            RunState::Starting,
+            since,
+            Some("both topics are compared first, so that no message is stored twice"),
+        );
+    }
     let since = ownership.since.max(stream.changed_at);
     let present = measured.filter(|measured| is_present(measured.epoch, committed));
     match (committed.owner, present, &ownership.silent) {

@@ -40,6 +40,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connections::{ClientPool, Purpose};
+use crate::losses::expect_whole_target;
 use crate::proposer::Proposer;
 use crate::status::StatusBoard;
 use crate::supervisor::grpc_topic;
@@ -299,6 +300,14 @@ async fn find<P: Proposer>(
     };
     if let Some(client) = target_client.as_ref().filter(|_| !queues.is_subset(&known)) {
         expect_masters(client, target, &brokers_of_opposite(&discovering.proposer.view(), stream)).await?;
+    }
+    if let Some(link) = of_link.filter(|_| known.is_empty()) {
+        for (client, end) in [(source_client, source), (target_client.as_ref(), target)] {
+            if let Some((client, brokers)) = client.zip(link.extensions.brokers.get(&end.instance)) {
+                expect_masters(client, end, &brokers.iter().map(String::as_str).collect()).await?;
+            }
+        }
+        Box::pin(expect_whole_target(&discovering.proposer, instances, view, stream)).await?;
     }
     let places = match &target_client {
         Some(client) => target_queues(client, target, &target_brokers, like, (role, !copied)).await?,

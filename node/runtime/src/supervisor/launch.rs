@@ -10,7 +10,7 @@ mod outage;
 
 use std::sync::Arc;
 
-use causeway_core::ids::ClusterId;
+use causeway_core::ids::{ClusterId, InstanceIdentity, Timestamp};
 use causeway_core::instance::{Instance, Protocol};
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::provenance::StreamKey;
@@ -51,6 +51,8 @@ pub struct PartitionSnapshot {
     pub target: Instance,
     /// [`State::starts_by_own_clock`] of the partition.
     pub starts_by_own_clock: bool,
+    /// True if the target is the standby of its link.
+    pub fills_standby: bool,
 }
 
 impl PartitionSnapshot {
@@ -63,8 +65,34 @@ impl PartitionSnapshot {
         let source_version = view.connection_version(&source.spec.name)?;
         let target = view.instances.get(&stream.spec.target.instance)?.clone();
         let starts_by_own_clock = view.starts_by_own_clock(&stream, &partition);
+        let fills_standby = view.link_of_stream(&stream).is_some_and(|link| link.is_closed(&target.spec.name));
         let (cluster, id) = (view.cluster?, id.clone());
-        Some(Self { cluster, id, partition, stream, source, source_version, target, starts_by_own_clock })
+        Some(Self {
+            cluster,
+            id,
+            partition,
+            stream,
+            source,
+            source_version,
+            target,
+            starts_by_own_clock,
+            fills_standby,
+        })
+    }
+
+    /// Time at which the target of a link was found to have lost messages.
+    pub(crate) fn target_emptied_at(&self) -> Option<Timestamp> {
+        self.target.extensions.emptied_at.filter(|_| self.stream.link.is_some())
+    }
+
+    /// The target as a relay uses it to drop loops. A relay must keep them while the target may lack them.
+    fn loop_target(&self) -> LoopTarget {
+        let was_filled = self.target_emptied_at().is_some() || self.partition.overlap().is_some();
+        let may_lack = self.partition.lacking() > 0 || (self.fills_standby && was_filled);
+        LoopTarget::new(
+            if may_lack { InstanceIdentity(0) } else { self.target.identity },
+            &self.stream.spec.target.topic,
+        )
     }
 
     /// Delayed messages that failovers delivered to the target in place of the source.
@@ -152,7 +180,7 @@ async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, Partition
         topic: namespace::bare(&source.spec, &stream.spec.source.topic),
         rules: relayed_rules(stream, partition),
         share: Share::of(stream, id),
-        target: LoopTarget::new(target.identity, &stream.spec.target.topic),
+        target: launch.committed.loop_target(),
         pull_messages: shared.settings.pull_messages,
     });
     if relayed.is_none() {
@@ -216,6 +244,7 @@ fn subscription(stream: &Stream, partition: &Partition) -> Option<Subscription> 
 /// Builds the job for the data path.
 pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
     let Launch { committed, shared, gauge, progress, target_lock, throttle, stop, lease, in_flight } = launch;
+    let target_emptied_at = committed.target_emptied_at();
     let PartitionSnapshot { cluster, id, partition, stream, source, target, .. } = committed;
     let dead_letters = stream.spec.delivery.dead_letters.clone().map(|end| {
         let dead_letters: Arc<dyn DeadLetterSink> =
@@ -241,6 +270,7 @@ pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
         partition,
         source_identity: source.identity,
         target_identity: target.identity,
+        target_emptied_at,
         gauge,
         progress,
         budget: shared.budget,

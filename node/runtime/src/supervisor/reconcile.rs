@@ -10,7 +10,7 @@
 //! | ours, should run | no | start, or wait during the back-off after a failure |
 //! | ours, should run, and we proposed a release with unknown outcome (`InDoubt`) | no | renew the ownership |
 //! | ours, moving to another node, whether it should run or not | no | release, or wait for the reply (`Waits`) |
-//! | not ours, paused, faulted, deleted, source queue retired | no | none |
+//! | not ours, paused, being compared, faulted, deleted, source queue retired | no | none |
 //! | ours, source queue has ended | yes | keep: the run still copies what it has read, and then ends by itself |
 //! | ours, source queue has ended | no | none |
 //!
@@ -117,7 +117,7 @@ pub fn versions_to_run(me: NodeId, view: &State, id: &PartitionId, partition: &P
     let is_ours = partition.owner == Some(me) && partition.moving_to.is_none();
     let is_retired = matches!(partition.queue.phase, QueuePhase::Retired(_));
     let runs = is_ours && stream.desired == DesiredState::Running && partition.fault.is_none() && !is_retired;
-    runs.then_some(RunVersions {
+    (runs && stream.comparing_since().is_none()).then_some(RunVersions {
         epoch: partition.epoch,
         generation: partition.generation,
         stream_version: stream.run_version,

@@ -72,7 +72,8 @@ impl Schedule {
     /// Follows the committed state. Returns the streams that need no more checks, because they are paused or deleted.
     pub fn follow(&mut self, view: &State, now: Instant) -> Vec<StreamId> {
         let (before, none) = (std::mem::replace(&mut self.seen, view.clone()), SharedMap::default());
-        let runs = |stream: &&Stream| stream.desired == DesiredState::Running;
+        // A comparison needs the queues of both directions, also if one is paused.
+        let runs = |stream: &&Stream| stream.desired == DesiredState::Running || stream.comparing_since().is_some();
         let ended = view.streams.changes_since(&before.streams).filter_map(|change| {
             let id = change.before.filter(runs)?.id;
             change.now.filter(runs).is_none_or(|stream| stream.id != id).then_some(id)

@@ -122,6 +122,9 @@ pub const STAGE_TIMER: Restarted =
 pub const SWITCHOVER_DRIVER: Restarted =
     Restarted { name: "switchover_driver", effect: "switchovers and failovers that this node drives stand still" };
 
+/// Notices standbys that have lost messages, and compares their topics.
+pub const REFILL: Restarted = Restarted { name: "refill", effect: "standbys that lack messages are not filled again" };
+
 /// Gives the topics of links their streams.
 pub const TOPIC_SYNC: Restarted = Restarted { name: "topic_sync", effect: "new topics of links are not copied" };
 

@@ -7,6 +7,7 @@ use causeway_replication::Share;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, TargetQueue, queue_of};
 use causeway_replication::stream_rules::rulebook;
+use causeway_replication::transform::content::TargetContent;
 use causeway_replication::transform::rulebook::Rulebook;
 use causeway_replication::verify::compare::Subject;
 use std::sync::Arc;
@@ -36,7 +37,8 @@ impl Pair {
         let (spec, partition) = (&committed.stream.spec, &committed.partition);
         let (earlier, known_from) = committed.stream.past_rules_in(partition);
         let given = committed.given(instances).await?;
-        let rules = rulebook(view, &committed.stream, &earlier, Some(&given))?;
+        let rules = rulebook(view, &committed.stream, &earlier, Some(&given))?
+            .with_content(&TargetContent::new(partition, committed.target_emptied_at()));
         // Does not use the clients that copy messages, so that copying never waits for these reads.
         let client = instances.connect(spec.source_route(), Purpose::Lookup).await?;
         let queue = queue_of(&spec.source.topic, &partition.source(id).queue_id());

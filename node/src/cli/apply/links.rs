@@ -6,8 +6,14 @@ use serde_json::Value;
 use super::declared;
 use crate::cli::Session;
 
-/// Turns a link of a file into the request for it. A file never moves the producers of an existing link.
-pub(super) fn complete(session: &mut Session, wanted: &mut CreateLink, now: Option<&CreateLink>) {
+/// Turns a link of a file into the request for it. A file never moves the producers of an existing link. `ends`
+/// are its configured instances, if it has followed its primary to others.
+pub(super) fn complete(
+    session: &mut Session,
+    wanted: &mut CreateLink,
+    now: Option<&CreateLink>,
+    ends: Option<&[String; 2]>,
+) {
     let letters = now.and_then(|now| now.dead_letters.as_ref());
     wanted.dead_letters = declared(wanted.dead_letters.take(), letters, SelectionSettings::NOTHING);
     let objective = now.and_then(|now| now.objective.as_ref());
@@ -25,6 +31,9 @@ pub(super) fn complete(session: &mut Session, wanted: &mut CreateLink, now: Opti
         session.screen.remark(format!("the primary of link {name} stays {primary}, although the file has {named}"));
     }
     wanted.primary.clone_from(&now.primary);
+    if ends.is_some_and(|ends| ends.each_ref() == [&wanted.source, &wanted.target]) {
+        (wanted.source, wanted.target) = (now.source.clone(), now.target.clone());
+    }
 }
 
 /// Shows the warnings in the plan of a new link. Other answers have none.

@@ -40,6 +40,17 @@ pub enum InstanceCommand {
     RenameBroker(RenameBroker),
     /// Accept the present store of a broker that was not recognised
     AcceptBroker(AcceptBroker),
+    /// Replace a lost instance in all links: the new one gets the messages and group offsets
+    Replace {
+        /// The lost instance
+        name: String,
+        /// The registered instance that takes its place
+        #[arg(long, value_name = "INSTANCE")]
+        with: String,
+        /// Options of every change.
+        #[command(flatten)]
+        change: Change,
+    },
     /// Remove an instance that no stream uses
     Remove {
         /// Its name

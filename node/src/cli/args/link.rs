@@ -169,6 +169,14 @@ pub enum LinkCommand {
         #[command(flatten)]
         change: Change,
     },
+    /// Compare all topics, and copy the messages and group offsets that the standby lacks
+    Refill {
+        /// The link
+        name: String,
+        /// Options of every change.
+        #[command(flatten)]
+        change: Change,
+    },
     /// Take a switchover back that has not opened the other instance yet, or wait no longer for an instance that was
     /// lost
     Abort {

@@ -19,6 +19,7 @@ mod sites;
 mod source_of_4_9;
 mod switchover;
 mod teams;
+mod three_sites;
 mod topics;
 
 use causeway_tests::link::{GROUPS, LINK, READINESS, STATUS_TIMEOUT, check, link, wait};

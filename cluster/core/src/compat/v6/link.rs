@@ -39,7 +39,7 @@ frozen! {
     };
     enum SwitchRefusal = outcome::SwitchRefusal {
         TwoWay, Paused, NoTopics, AlreadyPrimary, InProgress, DecisionPending, NotInProgress, AlreadyOpening,
-    };
+    } later { NotFromPrimary, OtherInProgress, Filling, Spare };
     struct SiteSpec = site::SiteSpec {
         name: Name, stages: Vec<Vec<Name>>, homes: Map<Name, Name>,
     } later { extensions };

@@ -168,9 +168,10 @@ impl<'a> Recipient<'a> {
             return Ok(Fate::Impossible("it has no unique key, so nobody could tell that it was given".to_owned()));
         }
         let group = kept.retried_by();
-        // The delay of a retry starts when the message was sent back, not when it was produced.
+        // The delay of a retry starts when the message was sent back, not when it was produced. So does that
+        // of a message that an earlier failover has delayed anew.
         let stored = record.store_timestamp.saturating_sub(self.clock_ahead(&queue.broker));
-        let since = if group.is_some() { stored } else { provenance.born_timestamp };
+        let since = if group.is_some() || provenance.chain.len() > 1 { stored } else { provenance.born_timestamp };
         let mut due = self.due_ms(kept, since);
         if due < delivered_before {
             return Ok(Fate::Needless);

@@ -9,10 +9,11 @@ use causeway_replication::rocketmq::TargetQueue;
 use causeway_rocketmq::Client;
 use causeway_runtime::queue_life::can_be_consumed;
 
+use super::common::Common;
 use super::tables::Missing;
 use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TopicQueue, stand};
 use crate::links::offset_translator::{Found, Question, Wanted};
-use crate::links::way_back::{WayBack, WaysBack, ways_back};
+use crate::links::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
 
 pub(super) struct Queues<'a> {
     /// Partitions by the target queue that they are copied into. Queues that nothing is copied into are compared as
@@ -20,6 +21,8 @@ pub(super) struct Queues<'a> {
     parts: BTreeMap<TopicQueue, Vec<Part<'a>>>,
     retired: BTreeMap<TopicQueue, Retired>,
     ways_back: WaysBack<'a>,
+    common: Common<'a>,
+    owns_standby: bool,
     /// Target queues by a source queue that has messages of them.
     by_source: BTreeMap<TopicQueue, Vec<TopicQueue>>,
 }
@@ -35,13 +38,18 @@ impl<'a> Queues<'a> {
             parts.entry(place.clone()).or_default();
         }
         parts.retain(|_, parts| parts.is_empty() || scope.is_kept(parts));
+        let streams = scope
+            .view
+            .streams_from(&scope.link.spec.name, scope.way.0)
+            .filter(|stream| has_topic(&stream.spec.source.topic));
+        let common = Common::new(scope.view, streams);
         let mut by_source: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (place, parts) in &parts {
-            for source in sources(parts, ways_back.get(place)) {
+            for source in BTreeSet::from_iter(sources(parts, ways_back.get(place)).chain(common.sources(place))) {
                 by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
             }
         }
-        Self { parts, retired, ways_back, by_source }
+        Self { parts, retired, ways_back, common, owns_standby: scope.link.owns_standby(), by_source }
     }
 
     /// Queues of the source and of the target.
@@ -53,7 +61,9 @@ impl<'a> Queues<'a> {
     pub(super) fn leave_out(&mut self, of_source: &Missing, of_target: &Missing) {
         self.parts.retain(|place, parts| {
             !of_target.contains_key(&place.queue.broker)
-                && !sources(parts, self.ways_back.get(place)).any(|source| of_source.contains_key(&source.queue.broker))
+                && !sources(parts, self.ways_back.get(place))
+                    .chain(self.common.sources(place))
+                    .any(|source| of_source.contains_key(&source.queue.broker))
         });
     }
 
@@ -116,9 +126,19 @@ impl<'a> Queues<'a> {
                 (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
                 _ => continue,
             };
-            let passed = sources(parts, back).find_map(&unknown).map_or(passed.unwrap_or(Ok(0..0)), Err);
+            let earlier = parts.iter().find_map(|part| part.partition.overlap()).filter(|_| back.is_none());
+            let earlier = earlier.map_or(0..0, |overlap| {
+                if self.owns_standby { BEFORE_ALL..overlap.copies_from } else { self.common.last_row(place) }
+            });
+            let passed = sources(parts, back)
+                .chain(self.common.sources(place))
+                .find_map(&unknown)
+                .map_or(passed.unwrap_or(Ok(earlier)), Err);
             let look = looks.entry(GroupTopic { group: group.to_owned(), topic: topic.to_owned() }).or_default();
             stand(look, (place, self.retired.get(place).unwrap_or(&none_retired)), &of_parts, present, (found, passed));
+            if let Some(standing) = look.standings.last_mut().filter(|standing| standing.place == *place) {
+                self.common.hold_back(standing, consumed);
+            }
         }
         looks
     }

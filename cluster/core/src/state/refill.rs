@@ -1,0 +1,272 @@
+//! Replaces the streams of a link whose checkpoints no longer describe its instances.
+//!
+//! ```text
+//!   streams --reset--> pending --FollowTopic--> comparing --Compared--> streams that skip the overlap
+//! ```
+//!
+//! Two standbys may hold the same message that their primary lacks. So when one begins to copy to the primary, the
+//! others that have not done so yet are compared again.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Entry, State, later};
+use crate::checkpoint::Checkpoint;
+use crate::ids::{StreamId, Timestamp};
+use crate::link::{ComparedPartition, ComparedStream, Direction, Link, RecoveryCommand};
+use crate::name::Name;
+use crate::outcome::{Outcome, Refusal, SwitchRefusal};
+use crate::overlap::Overlap;
+use crate::partition::PartitionId;
+use crate::stream::{DesiredState, Stream};
+use crate::topic::QueueId;
+
+impl State {
+    pub(super) fn recover(&mut self, command: &RecoveryCommand, entry: Entry) -> Result<Outcome, Refusal> {
+        match command {
+            RecoveryCommand::NoteLoss { instance, streams } => self.note_loss(instance, streams, entry),
+            RecoveryCommand::Refill { link } => {
+                let standby = self.expect_refillable(link)?.standby().clone();
+                let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
+                self.note_loss(&standby, &streams, entry);
+                self.links.entry(link.clone()).and_modify(|link| link.extensions.brokers.clear());
+            }
+            RecoveryCommand::Replace { instance, by } => {
+                return self.keeping_topics(entry, |state| state.replace_instance(instance, by, entry));
+            }
+            RecoveryCommand::Compare { stream } => self.compare(*stream, entry.at),
+            RecoveryCommand::Compared { streams } => return Ok(self.take_comparison(streams, entry)),
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// The link, if its streams may be replaced.
+    pub fn expect_refillable(&self, name: &Name) -> Result<&Link, Refusal> {
+        let link = self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
+        let why = match () {
+            () if link.extensions.is_spare => SwitchRefusal::Spare,
+            () if link.is_moving() => SwitchRefusal::InProgress,
+            () => return Ok(link),
+        };
+        Err(Refusal::CannotSwitch { link: name.clone(), why })
+    }
+
+    /// True if some topics of a link are not copied until they are compared.
+    #[must_use]
+    pub fn is_comparing(&self, link: &Link) -> bool {
+        let waits = |stream: &Stream| {
+            stream.comparing_since().is_some() && stream.is_of_link(&link.spec.name) && link.spec.selects_stream(stream)
+        };
+        self.pending_topics(link).next().is_some() || self.streams.values().any(waits)
+    }
+
+    /// Brokers that have a link's topics at one of its instances. A broker whose queues have ended or are retired may
+    /// be gone for good.
+    #[must_use]
+    pub fn brokers_of_link<'a>(&'a self, link: &'a Link, at: &'a Name) -> BTreeSet<&'a str> {
+        let mut brokers =
+            BTreeSet::from_iter(link.extensions.brokers.get(at).into_iter().flatten().map(String::as_str));
+        let streams = link.ends().into_iter().flat_map(|from| self.selected_streams_from(link, from));
+        brokers.extend(streams.flat_map(|stream| self.brokers_of_stream(stream, at)));
+        brokers
+    }
+
+    fn brokers_of_stream<'a>(&'a self, stream: &Stream, at: &Name) -> impl Iterator<Item = &'a str> + use<'a> {
+        let is_source = stream.spec.source.instance == *at;
+        let used =
+            self.partitions_of(stream.id).filter(move |(_, partition)| !is_source || !partition.queue.phase.is_over());
+        used.map(move |(id, partition)| if is_source { partition.source_broker(id) } else { &partition.target.broker })
+    }
+
+    /// Resets these topics in all links of the instance. Links that move producers need their streams, so the loss has
+    /// to be reported again afterwards.
+    fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
+        let before = self.clone();
+        let may_fill = |link: &Link| link.is_closed(at) || link.spec.direction == Direction::TwoWay;
+        let reported = streams
+            .iter()
+            .filter_map(|id| before.stream_by_id(*id))
+            .filter(|stream| before.link_of_stream(stream).is_some_and(may_fill));
+        let topics = BTreeSet::from_iter(
+            reported.flat_map(|stream| [&stream.spec.source, &stream.spec.target]).filter(|end| end.instance == *at),
+        );
+        let stale = Vec::from_iter(topics.into_iter().flat_map(|topic| before.streams_using(topic)));
+        if stale.iter().filter_map(|stream| before.link_of_stream(stream)).any(Link::is_moving) {
+            return;
+        }
+        for link in before.links.values().filter(|link| stale.iter().any(|stream| stream.is_of_link(&link.spec.name))) {
+            let (own, mut link) = (stale.iter().filter(|stream| stream.is_of_link(&link.spec.name)), link.clone());
+            own.for_each(|stream| self.reset_stream(&mut link, stream));
+            link.extensions.reset_at = Some(entry.at);
+            expect_gaps(&mut link, at, entry);
+            // A backup may be from a time at which the topics were open.
+            if link.is_closed(at) && link.copies_both_ways() && link.operation.is_none() {
+                link.operation = Some(super::operation::closing(&link, entry));
+            }
+            self.keep_changed(link, entry);
+            self.instances.entry(at.clone()).and_modify(|instance| instance.extensions.emptied_at = Some(entry.at));
+        }
+    }
+
+    /// Removes all streams of a link, and notes their topics in it.
+    pub(super) fn reset_link(&mut self, link: &mut Link, entry: Entry) {
+        for stream in Vec::from_iter(self.streams_of_link(&link.spec.name).cloned()) {
+            self.reset_stream(link, &stream);
+        }
+        link.extensions.reset_at = Some(entry.at);
+    }
+
+    fn reset_stream(&mut self, link: &mut Link, stream: &Stream) {
+        if let Some(member) = stream.link.as_ref().filter(|_| !stream.keeps_delayed()) {
+            link.extensions.pending.insert(member.topic.clone(), ());
+            for at in [&stream.spec.source.instance, &stream.spec.target.instance]
+                .into_iter()
+                .filter(|_| link.spec.selects(&member.topic))
+            {
+                link.extensions
+                    .brokers
+                    .entry(at.clone())
+                    .or_default()
+                    .extend(self.brokers_of_stream(stream, at).map(str::to_owned));
+            }
+        }
+        let _removed = self.remove_stream(&stream.spec.name);
+    }
+
+    pub(super) fn keep_changed(&mut self, link: Link, entry: Entry) {
+        let now = later(link.changed_at, entry.at);
+        self.keep_link(link, now);
+    }
+
+    /// Stops a stream and its opposite until they are compared.
+    pub(super) fn compare(&mut self, id: StreamId, since: Timestamp) {
+        let Some(stream) = self.stream_by_id(id).filter(|stream| stream.link.is_some() && !stream.keeps_delayed())
+        else {
+            return;
+        };
+        let pair = [Some(stream), self.opposite_of(stream)].map(|stream| stream.map(|stream| stream.spec.name.clone()));
+        for name in pair.iter().flatten() {
+            let Some(stream) = self.streams.get_mut(name) else { continue };
+            let next = stream.comparing_since().map(|before| Timestamp(before.0.saturating_add(1)));
+            stream.extensions.comparing_since = next.max(Some(since));
+        }
+    }
+
+    /// Called when a stream begins to copy messages that other instances may hold, and have not passed on.
+    pub(super) fn compare_beside(&mut self, id: StreamId, at: Timestamp) {
+        let Some((stream, own)) = self.stream_by_id(id).and_then(|stream| Some((stream, self.link_of_stream(stream)?)))
+        else {
+            return;
+        };
+        let may_hold = |other: &&Stream| {
+            self.link_of_stream(other).is_some_and(|link| {
+                let is_paused = other.spec.target == stream.spec.target && other.desired != DesiredState::Running;
+                let keeps_own = link.extensions.compares_topics && !link.copies_both_ways();
+                link.id != own.id
+                    && link.extensions.reset_at.or(own.extensions.reset_at).is_some()
+                    && (other.comparing_since().is_some() || is_paused || keeps_own)
+            })
+        };
+        let others = self.streams_using(&stream.spec.target).into_iter().filter(may_hold);
+        for other in Vec::from_iter(others.map(|other| other.id)) {
+            self.compare(other, at);
+        }
+    }
+
+    /// After a rewind, a standby may also lack messages that the partition has left out because they were there.
+    pub(super) fn compare_after_rewind(&mut self, id: &PartitionId, entry: Entry) {
+        let Some((stream, link)) =
+            self.stream_by_id(id.stream).and_then(|stream| Some((stream, self.link_of_stream(stream)?)))
+        else {
+            return;
+        };
+        let has_left_out = link.copies_both_ways() || link.extensions.reset_at.is_some();
+        if self.links_cooperate() && has_left_out && link.is_closed(&stream.spec.target.instance) && !link.is_moving() {
+            self.compare(id.stream, entry.at);
+        }
+    }
+
+    fn take_comparison(&mut self, compared: &[ComparedStream], entry: Entry) -> Outcome {
+        let is_current = |one: &ComparedStream| {
+            self.stream_by_id(one.stream).is_some_and(|stream| {
+                let open = self.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over());
+                stream.comparing_since() == Some(one.since)
+                    && open.map(|(id, _)| id).eq(one.partitions.iter().map(|found| &found.partition))
+                    && self
+                        .opposite_of(stream)
+                        .is_none_or(|opposite| compared.iter().any(|other| other.stream == opposite.id))
+            })
+        };
+        if !compared.iter().all(is_current) {
+            return Outcome::Recorded { refused: compared.len() };
+        }
+        for ComparedStream { stream: id, partitions, .. } in compared {
+            let Some(mut stream) = self.stream_by_id(*id).cloned() else { continue };
+            partitions.iter().for_each(|found| self.take_overlap(&stream, found, entry.at));
+            if stream.desired == DesiredState::Running
+                && self.partitions_of(*id).any(|(_, partition)| partition.lacking() > 0)
+            {
+                self.compare_beside(*id, entry.at);
+            }
+            stream.extensions.comparing_since = None;
+            stream.version = stream.version.saturating_add(1);
+            stream.run_version = stream.version;
+            self.streams.insert(stream.spec.name.clone(), stream.clone());
+            if let Some(link) = self
+                .link_of_stream(&stream)
+                .filter(|link| !link.extensions.brokers.is_empty() && !self.is_comparing(link))
+            {
+                self.links.entry(link.spec.name.clone()).and_modify(|link| link.extensions.brokers.clear());
+            }
+        }
+        Outcome::Recorded { refused: 0 }
+    }
+
+    fn take_overlap(
+        &mut self,
+        stream: &Stream,
+        ComparedPartition { partition, overlap, fingerprint }: &ComparedPartition,
+        at: Timestamp,
+    ) {
+        let Some(partition) = self.partitions.get_mut(partition) else { return };
+        if partition.checkpoint.is_none() {
+            partition.advance(&Checkpoint {
+                epoch: partition.epoch,
+                rule_version: stream.rule_version,
+                source_next: overlap.compared.start,
+                target_next: overlap.target_end,
+                source_incarnation: partition.source_incarnation,
+                target_incarnation: partition.target_incarnation,
+                fingerprint: *fingerprint,
+                last_copy: None,
+            });
+        }
+        partition.extensions.overlap = Some(Arc::new(Overlap { at, ..overlap.clone() }));
+    }
+
+    /// The overlap for a new source queue of a stream, if its link compared that queue before it copied back.
+    pub(super) fn overlap_from_opposite(&self, stream: StreamId, queue: &QueueId) -> Option<Arc<Overlap>> {
+        let opposite = self.opposite_of(self.stream_by_id(stream)?)?;
+        let (mut end, mut spans) = (None, Vec::new());
+        for (id, partition) in self.partitions_of(opposite.id) {
+            let Some(overlap) = partition.overlap() else { continue };
+            end = end.max(Some(overlap.target_end).filter(|_| partition.target == *queue));
+            let here = overlap.spans.iter().filter(|span| span.queue == *queue);
+            spans.extend(here.map(|span| span.reversed(partition.source(id).queue_id())));
+        }
+        let compared = 0..end?;
+        Some(Arc::new(Overlap { held: vec![compared.clone()], compared, spans, ..Overlap::default() }))
+    }
+}
+
+/// Prepares a link for an instance that lacks messages and offsets in its pending topics.
+pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
+    if link.spec.direction == Direction::OneWay && link.primary == *at {
+        // The middle of a chain. The link before it brings its offsets, and may lose its own source meanwhile.
+        link.both_ways_since.get_or_insert(entry.at);
+        return;
+    }
+    let other = link.other_instance(at).clone();
+    let homes = link.homes.iter_mut().filter(|(place, _)| link.extensions.pending.contains_key(&place.topic));
+    homes.for_each(|(_, home)| *home = other.clone());
+}

@@ -1,0 +1,244 @@
+//! Links that share a topic: which shapes are accepted, and which instances they connect after a move.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)] // A helper of a test fails the test.
+
+use std::collections::BTreeSet;
+
+use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
+use causeway_core::ids::{InstanceIdentity, Timestamp};
+use causeway_core::instance::InstanceSpec;
+use causeway_core::link::{ComparedStream, Direction, Link, LinkSpec, Pattern, RecoveryCommand, Selection};
+use causeway_core::name::Name;
+use causeway_core::operation::OperationKind::{self, Failover, Switchover};
+use causeway_core::outcome::{Outcome, Refusal, ShapeRefusal, SwitchRefusal};
+use causeway_core::state::State;
+use causeway_core::topic::{Endpoint, StartPosition};
+
+fn name(text: &str) -> Name {
+    Name::new(text).unwrap()
+}
+
+/// The link `ab` is from `a` to `b`.
+fn spec(link: &str) -> LinkSpec {
+    let (groups, mapping, policies, about, dead_letters, objective, rate_limit, sync_settings, extensions) =
+        Default::default();
+    LinkSpec {
+        name: name(link),
+        source: name(&link[..1]),
+        target: name(&link[1..]),
+        direction: Direction::OneWay,
+        topics: Selection { include: vec![Pattern::everything()], exclude: Vec::new() },
+        delayed: false,
+        start: StartPosition::Earliest,
+        failover_rule: None,
+        groups,
+        mapping,
+        policies,
+        about,
+        dead_letters,
+        objective,
+        rate_limit,
+        sync_settings,
+        extensions,
+    }
+}
+
+struct Replica {
+    state: State,
+    index: u64,
+    version: u16,
+}
+
+impl Replica {
+    fn new(version: u16, links: &[&str]) -> Self {
+        let mut replica = Self { state: State::default(), index: 0, version };
+        for at in ["a", "b", "c", "d"] {
+            replica.apply(Command::put_instance(
+                InstanceSpec::new(name(at), name(at), Vec::new()),
+                InstanceIdentity(replica.index),
+                None,
+            ));
+        }
+        links.iter().for_each(|link| drop(replica.create(spec(link))));
+        replica
+    }
+
+    fn apply(&mut self, command: Command) -> Outcome {
+        self.index += 1;
+        self.state.apply(
+            self.index,
+            &Envelope { version: self.version, request: 0, at: Timestamp(self.index.cast_signed()), command },
+        )
+    }
+
+    fn link(&self, link: &str) -> Link {
+        self.state.links[&name(link)].clone()
+    }
+
+    fn follow(&mut self, link: &Link, topic: &str) -> Outcome {
+        self.apply(Command::FollowTopic { link: link.id, found: self.state.found_topic(link, topic) })
+    }
+
+    fn create(&mut self, spec: LinkSpec) -> Outcome {
+        self.apply(Command::put_link(spec.clone(), None));
+        self.follow(&self.link(spec.name.as_str()), "orders")
+    }
+
+    fn begin(&mut self, link: &str, kind: OperationKind) -> Option<SwitchRefusal> {
+        let (to, link) = (self.link(link).standby().clone(), name(link));
+        match self.apply(Command::BeginOperation {
+            link,
+            kind,
+            to,
+            route_seconds: 0,
+            lost_seconds: None,
+            fenced: BTreeSet::new(),
+        }) {
+            Outcome::Refused(Refusal::CannotSwitch { why, .. }) => Some(why),
+            _ => None,
+        }
+    }
+
+    /// Ends all operations and comparisons.
+    fn settle(&mut self) {
+        while let Some((link, operation)) =
+            self.state.links.values().find_map(|link| Some((link.id, link.operation.clone()?)))
+        {
+            self.apply(Command::ReportStep { link, step: operation.step, since: operation.since, waits_for: None });
+        }
+        for link in self.state.links.clone().values() {
+            self.follow(link, "orders");
+            for found in self.state.topics_without_reverse_stream(link) {
+                self.apply(Command::FollowTopic { link: link.id, found });
+            }
+        }
+        self.apply(self.comparison());
+    }
+
+    fn comparison(&self) -> Command {
+        let streams = self.state.streams.values().filter_map(|stream| {
+            Some(ComparedStream { stream: stream.id, since: stream.comparing_since()?, partitions: Vec::new() })
+        });
+        Command::Recovery(RecoveryCommand::Compared { streams: streams.collect() })
+    }
+
+    fn moved(&mut self, link: &str, kind: OperationKind) -> String {
+        assert_eq!(self.begin(link, kind), None);
+        self.settle();
+        self.shape()
+    }
+
+    /// Primary and standby of each link that is no spare; `?` if the standby is undecided.
+    fn shape(&self) -> String {
+        let links = self.state.links.values().filter(|link| !link.extensions.is_spare);
+        Vec::from_iter(links.map(|link| {
+            format!("{}:{}>{}{}", link.spec.name, link.primary, link.standby(), if link.undecided { "?" } else { "" })
+        }))
+        .join(" ")
+    }
+
+    /// Where the name server and the buses of an instance use the topic.
+    fn used(&self, at: &str) -> [String; 2] {
+        let topic = Endpoint { instance: name(at), topic: "orders".to_owned() };
+        [
+            self.state.leading_link(&topic).unwrap().primary.to_string(),
+            self.state.primary_of(&topic).instance.to_string(),
+        ]
+    }
+}
+
+#[test]
+fn a_star_follows_each_move_and_returns_with_the_way_back() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "ac"]);
+    assert_eq!(
+        [replica.begin("ab", Switchover), replica.begin("ac", Switchover)],
+        [None, Some(SwitchRefusal::OtherInProgress)]
+    );
+    replica.settle();
+    assert_eq!(replica.shape(), "ab:b>a ac:b>c");
+    assert_eq!(replica.moved("ab", Switchover), "ab:a>b ac:a>c");
+    assert_eq!((replica.link("ac").spec, replica.link("ac").extensions.declared), (spec("ac"), None));
+    assert_eq!(replica.moved("ab", Failover), "ab:b>a? ac:b>c");
+    assert_eq!(replica.begin("ac", Failover), None);
+    assert_eq!(
+        (replica.shape().as_str(), replica.used("a")),
+        ("ab:c>a? ac:c>b?", ["c", "c"].map(String::from)),
+        "also before the new streams exist"
+    );
+}
+
+#[test]
+fn a_chain_is_switched_in_order_and_survives_the_loss_of_two_instances() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc"]);
+    assert_eq!(replica.begin("bc", Switchover), Some(SwitchRefusal::NotFromPrimary));
+    replica.begin("ab", Switchover);
+    replica.apply(Command::AbortOperation { link: name("ab") });
+    replica.settle();
+    assert_eq!(replica.shape(), "ab:a>b bc:b>c");
+    assert_eq!([replica.moved("ab", Switchover), replica.moved("ab", Switchover)], ["ab:b>a bc:b>c", "ab:a>b bc:b>c"]);
+    assert_eq!(replica.moved("bc", Failover), "ab:c>a? bc:c>b?");
+    assert_eq!(replica.used("a"), ["c", "c"]);
+}
+
+#[test]
+fn the_spare_of_a_ring_takes_over() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc", "ca"]);
+    assert_eq!((replica.state.streams.len(), replica.begin("ca", Failover)), (2, Some(SwitchRefusal::Spare)));
+    assert_eq!(replica.moved("bc", Failover), "bc:c>b? ca:c>a?");
+    assert_eq!(replica.used("a"), ["c", "c"]);
+    replica.apply(Command::DeleteLink { name: name("bc"), keep_streams: false });
+    assert_eq!(replica.shape(), "ab:a>b? ca:c>a?");
+}
+
+#[test]
+fn a_link_that_cannot_follow_opens_no_second_primary() {
+    let (mut replica, mut renaming) = (Replica::new(CURRENT_VERSION, &["ab"]), spec("ac"));
+    renaming.mapping.prefix = "a-".to_owned();
+    replica.create(renaming);
+    assert_eq!(replica.moved("ab", Failover), "ab:b>a? ac:a>c");
+    assert_eq!(replica.begin("ac", Failover), Some(SwitchRefusal::NotFromPrimary));
+}
+
+#[test]
+fn conflicts_are_refused_unless_an_earlier_release_made_the_link() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc"]);
+    assert!(matches!(replica.create(spec("db")), Outcome::Refused(Refusal::Shape(ShapeRefusal::SecondPrimary { .. }))));
+    let both_ways = replica.create(LinkSpec { direction: Direction::TwoWay, ..spec("ac") });
+    assert!(matches!(both_ways, Outcome::Refused(Refusal::Shape(ShapeRefusal::SecondPath { .. }))));
+
+    let mut replica = Replica::new(6, &["ab", "ac"]);
+    assert_eq!([replica.moved("ab", Failover), replica.moved("ac", Failover)], ["ab:b>a? ac:a>c", "ab:b>a? ac:c>a?"]);
+    replica.version = CURRENT_VERSION;
+    for link in ["ab", "ac"].map(|link| replica.link(link)) {
+        assert!(matches!(replica.follow(&link, "new"), Outcome::StreamCreated(_)));
+        assert!(replica.state.conflict(&link, &replica.state.found_topic(&link, "orders")).is_some());
+    }
+}
+
+#[test]
+fn an_outdated_comparison_starts_no_stream() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
+    let compare = Command::Recovery(RecoveryCommand::Compare { stream: replica.state.streams[&name("ab.orders")].id });
+    replica.apply(compare.clone());
+    let outdated = replica.comparison();
+    replica.apply(compare);
+    replica.apply(outdated);
+    assert_eq!(replica.begin("ab", Switchover), Some(SwitchRefusal::Filling));
+    replica.settle();
+    assert_eq!(replica.begin("ab", Switchover), None);
+}
+
+#[test]
+fn only_a_standby_is_replaced_and_only_by_an_instance_without_the_topics() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "ac"]);
+    replica.moved("ab", Failover);
+    let refused = [("b", "d"), ("a", "c"), ("a", "d"), ("a", "d")].map(|(old, new)| {
+        matches!(
+            replica.apply(Command::Recovery(RecoveryCommand::Replace { instance: name(old), by: name(new) })),
+            Outcome::Refused(Refusal::Shape(_))
+        )
+    });
+    assert_eq!((refused, replica.shape().as_str()), ([true, true, false, true], "ab:b>d ac:b>c"));
+    assert_eq!(replica.state.links_serving(&name("a")).len(), 2, "clients of the old name are still served");
+    assert_eq!(replica.apply(Command::DeleteInstance { name: name("a") }), Outcome::Done);
+}

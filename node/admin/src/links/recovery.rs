@@ -1,0 +1,121 @@
+//! `/v1/links/NAME:refill`, `/v1/instances/NAME:replace`, and the check of a link against the others.
+
+use std::time::Duration;
+
+use actix_web::web::{Data, Path};
+use actix_web::{HttpRequest, web};
+use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::instance::ReplaceQuery;
+use causeway_core::command::Command;
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::LinkId;
+use causeway_core::link::{Link, LinkSpec, RecoveryCommand};
+use causeway_core::outcome::Refusal;
+use causeway_core::state::State;
+use causeway_dr::links::{client_and_masters, topics};
+use causeway_dr::text::named;
+use causeway_replication::clock;
+use causeway_runtime::connections::known_brokers::are_one_cluster;
+use tokio::time::timeout;
+
+use super::find;
+use super::topic_rights::expect_rights;
+use crate::http::answer::{Answer, Error, json};
+use crate::http::body::read_query;
+use crate::http::identity::Identity;
+use crate::http::routing;
+use crate::instances;
+use crate::state::AppState;
+
+/// Timeout for listing topics. Without the list, the link leaves out conflicting topics when it finds them.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) fn routes(config: &mut web::ServiceConfig) {
+    config
+        .service(routing::resource("/v1/links/{name:[^/:]+}:refill").route(web::post().to(refill)))
+        .service(routing::resource("/v1/instances/{name:[^/:]+}:replace").route(web::post().to(replace)));
+}
+
+async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let ChangeQuery { dry_run } = read_query(&request)?;
+    let view = who.view(app.context.cluster.view());
+    let link = find(&view, &path)?;
+    expect_rights(&who, &link.spec)?;
+    super::check_version(&request, link.version)?;
+    let (name, primary, standby) = (&link.spec.name, &link.primary, link.standby());
+    view.expect_refillable(name)?;
+    let effect = if dry_run {
+        format!(
+            "link {name} would compare its topics, and copy from {primary} what {standby} lacks, with group offsets"
+        )
+    } else {
+        app.change(&who, Command::Recovery(RecoveryCommand::Refill { link: name.clone() })).await?;
+        format!("link {name} fills {standby} from {primary}: see causeway link readiness {name}")
+    };
+    Ok(json(&ChangePlan { dry_run, effects: vec![effect] }))
+}
+
+async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
+    let ReplaceQuery { with: new, dry_run } = read_query(&request)?;
+    let view = app.context.cluster.view();
+    let old = &instances::find(&view, &path)?.spec.name;
+    let links = view.expect_replaceable(old, &new)?;
+    if view.uses_grpc(&new) || links.iter().any(|link| are_one_cluster(&view, link.other_instance(old), &new)) {
+        let message = format!(
+            "{new} is a gRPC port, or another name of an instance of these links: register the name servers of the new cluster"
+        );
+        return Err(Error::field(ErrorCode::InvalidRequest, "with", message));
+    }
+    let _permit = app.probe_permit()?;
+    client_and_masters(&app.context.instances, &new).await?;
+    if !dry_run {
+        app.change(&who, Command::Recovery(RecoveryCommand::Replace { instance: old.clone(), by: new.clone() }))
+            .await?;
+    }
+    let connects = |link: &&Link| match (&link.spec.name, link.other_instance(old)) {
+        (name, other) if dry_run => {
+            format!("link {name} would connect {other} and {new}, and copy messages and group offsets")
+        }
+        (name, other) => format!("link {name} connects {other} and {new}: see causeway link readiness {name}"),
+    };
+    let mut effects = Vec::from_iter(links.iter().map(connects));
+    effects.push(format!("no link closes {old} if it returns, or copies the messages that only it has"));
+    let staying =
+        view.streams.values().filter(|stream| stream.link.is_none() && stream.spec.instances().any(|used| used == old));
+    let staying = named(staying.map(|stream| &stream.spec.name));
+    effects.extend(
+        (!staying.is_empty()).then(|| format!("these streams belong to no link, and keep using {old}: {staying}")),
+    );
+    Ok(json(&ChangePlan { dry_run, effects }))
+}
+
+/// Refuses a link that would give a topic a second primary or a second path. Topics that it has already are not
+/// checked.
+pub(super) async fn expect_shape(app: &AppState, spec: &LinkSpec) -> Result<(), Error> {
+    let view = app.context.cluster.view();
+    let link = planned(&view, spec);
+    if link.extensions.is_spare || !view.links.values().any(|other| other.id != link.id && other.has(link.standby())) {
+        return Ok(());
+    }
+    let listed =
+        timeout(LIST_TIMEOUT, topics::look(&app.context.instances, &view, spec, (&spec.source, &spec.target))).await;
+    let selected = listed.ok().and_then(Result::ok).map(|topics| topics.selected).unwrap_or_default();
+    let mut new =
+        selected.iter().filter(|found| view.links_at(&found.source).iter().all(|(other, _)| other.id != link.id));
+    new.find_map(|found| view.conflict(&link, found)).map_or(Ok(()), |conflict| Err(Refusal::from(conflict).into()))
+}
+
+/// Sentences for the plan of a new link.
+pub(super) fn warnings(view: &State, spec: &LinkSpec) -> Option<String> {
+    planned(view, spec).extensions.is_spare.then(|| {
+        format!(
+            "other links connect {} and {}, so one link would be a spare until a move needs it",
+            spec.source, spec.target
+        )
+    })
+}
+
+pub(super) fn planned(view: &State, spec: &LinkSpec) -> Link {
+    let present = view.links.get(&spec.name).map(|link| Link { spec: spec.clone(), ..link.clone() });
+    present.unwrap_or_else(|| view.new_link(LinkId::default(), spec, 0, clock::now()))
+}

@@ -1,0 +1,211 @@
+//! Finds the messages that two topics of a link have in common, whatever way they took (ADR 36).
+//!
+//! [`compare`] turns the result of `matching` into the overlap of each partition. [`loss`] tells when a standby needs
+//! that.
+
+pub mod loss;
+mod matching;
+mod ranges;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::Timestamp;
+use causeway_core::link::{ComparedPartition, ComparedStream, Link};
+use causeway_core::overlap::Overlap;
+use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::rules::TransformRules;
+use causeway_core::state::State;
+use causeway_core::stream::{DesiredState, Stream};
+use causeway_core::topic::{Endpoint, QueueId, StartPosition};
+use futures::future::try_join_all;
+
+use self::matching::{Expired, Matching, Scan};
+use crate::ports::{Queue, Read, Source};
+use crate::request_error::RequestError;
+use crate::stream_rules::rulebook;
+
+/// Shortest time for which brokers can be set to keep messages, in ms.
+const SHORTEST_RETENTION: i64 = 3_600_000;
+
+/// Opens the queues of instances.
+pub trait Topics {
+    type Queue: Source;
+
+    fn open(&self, topic: &Endpoint, queue: &QueueId) -> impl Future<Output = Result<Self::Queue, RequestError>>;
+
+    /// Milliseconds by which the clock of a queue's broker is ahead of the cluster's.
+    fn clock_ahead(&self, queue: &Self::Queue) -> impl Future<Output = i64>;
+}
+
+/// Streams of other links that must have caught up before a topic is compared. Otherwise they could bring a message to
+/// one end that the other has, and it would be copied there again. Stopped streams are compared later.
+#[must_use]
+pub fn feeders<'a>(view: &'a State, link: &Link, stream: &Stream) -> Vec<&'a Stream> {
+    let matters = |other: &&Stream| {
+        view.link_of_stream(other).is_some_and(|of| {
+            of.id != link.id && other.desired == DesiredState::Running && other.comparing_since().is_none()
+        })
+    };
+    let into =
+        |end: &Endpoint| Vec::from_iter(view.streams_using(end).into_iter().filter(|other| other.spec.target == *end));
+    [into(&stream.spec.source), into(&stream.spec.target)].concat().into_iter().filter(matters).collect()
+}
+
+/// Partitions whose source queue can still be read.
+pub fn open_partitions<'a>(
+    view: &'a State,
+    stream: &Stream,
+) -> impl Iterator<Item = (&'a PartitionId, &'a Partition)> + use<'a> {
+    view.partitions_of(stream.id).filter(|(_, partition)| !partition.queue.phase.is_over())
+}
+
+/// A stream that waits for a comparison, and its opposite; none until the queues of both are known.
+#[must_use]
+pub fn pair<'a>(view: &'a State, link: &Link, stream: &'a Stream) -> Option<Vec<&'a Stream>> {
+    let pair = Vec::from_iter([stream].into_iter().chain(view.opposite_of(stream)));
+    let is_known =
+        |stream: &&Stream| stream.comparing_since().is_some() && view.partitions_of(stream.id).next().is_some();
+    (pair.len() == link.copy_directions().len() && pair.iter().all(is_known)).then_some(pair)
+}
+
+/// Reads both topics of a [`pair`].
+///
+/// # Errors
+/// [`RequestError`] if a master does not return its messages.
+pub async fn compare<T: Topics>(
+    topics: &T,
+    view: &State,
+    link: &Link,
+    pair: &[&Stream],
+) -> Result<Vec<ComparedStream>, RequestError> {
+    let queues = BTreeSet::from_iter(pair.iter().flat_map(|stream| {
+        open_partitions(view, stream).flat_map(|(id, partition)| {
+            [(&stream.spec.source, partition.source(id).queue_id()), (&stream.spec.target, partition.target.clone())]
+        })
+    }));
+    let scans = queues
+        .into_iter()
+        .map(async |(topic, id)| Scan::open(topic.instance == link.primary, topics.open(topic, &id).await?, id).await);
+    let keeps_bodies = pair.iter().all(|stream| stream.spec.rules.transform == TransformRules::default());
+    let mut matching = Matching::new(try_join_all(scans).await?, keeps_bodies);
+    for stream in pair {
+        if !stream.spec.rules.select_everything() {
+            matching.filters.insert(stream.spec.source.instance == link.primary, rulebook(view, stream, &[], None)?);
+        }
+        for (id, partition) in open_partitions(view, stream) {
+            Part { link, stream, id, partition }.exclude_unwanted(topics, &mut matching).await?;
+        }
+    }
+    matching.run().await?;
+    let mut compared = Vec::new();
+    for stream in pair {
+        let partitions =
+            open_partitions(view, stream).map(|(id, partition)| Part { link, stream, id, partition }.result(&matching));
+        let since = stream.comparing_since().unwrap_or_default();
+        compared.push(ComparedStream { stream: stream.id, since, partitions: try_join_all(partitions).await? });
+    }
+    Ok(compared)
+}
+
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    link: &'a Link,
+    stream: &'a Stream,
+    id: &'a PartitionId,
+    partition: &'a Partition,
+}
+
+impl Part<'_> {
+    fn reads_primary(self) -> bool {
+        self.stream.spec.source.instance == self.link.primary
+    }
+
+    /// Excludes messages that the target lacks for a reason: they are from before the link, an operator has dropped
+    /// them, or the target's retention has removed them.
+    async fn exclude_unwanted<T: Topics>(
+        self,
+        topics: &T,
+        matching: &mut Matching<T::Queue>,
+    ) -> Result<(), RequestError> {
+        let (link, from) = (self.link, &self.stream.spec.source.instance);
+        let target = matching.scan(!self.reads_primary(), &self.partition.target)?;
+        let has_removed = target.offsets.start > 0;
+        // A standby may be too young for its old messages, and gets them. A primary must not get consumed ones again.
+        let born_before = if link.is_closed(from) {
+            target.oldest.or(has_removed.then_some(i64::MAX))
+        } else {
+            target.oldest.filter(|_| has_removed)
+        };
+        let scan = matching.scan_mut(self.reads_primary(), &self.partition.source(self.id).queue_id())?;
+        if let Some(checkpoint) = &self.partition.checkpoint {
+            scan.held.insert(scan.offsets.start..checkpoint.source_next.min(scan.offsets.end));
+            return Ok(());
+        }
+        let ahead = topics.clock_ahead(&scan.queue).await;
+        let by_broker = |time: Timestamp| time.0.saturating_add(ahead);
+        let parted =
+            link.extensions.lost_at.filter(|_| link.undecided).or(link.extensions.reset_at).unwrap_or_default();
+        scan.expired = born_before.map(|born_before| Expired {
+            born_before,
+            stored_before: by_broker(parted).saturating_sub(SHORTEST_RETENTION),
+        });
+        scan.produced_since = by_broker(link.produced_since(from));
+        let start = match self.partition.start {
+            StartPosition::Timestamp(time) if link.spec.start == StartPosition::Latest => {
+                Some(by_broker(Timestamp(time)))
+            }
+            StartPosition::Timestamp(time) => Some(time),
+            _ => None,
+        };
+        let dropped = link.extensions.dropped_at.get(from).copied().filter(|_| link.is_closed(from));
+        if let Some(time) = start.max(dropped.map(by_broker)) {
+            let first = scan.queue.offset_at(time).await?;
+            scan.held.insert(scan.offsets.start..first.min(scan.offsets.end));
+        }
+        Ok(())
+    }
+
+    async fn result<Q: Queue>(self, matching: &Matching<Q>) -> Result<ComparedPartition, RequestError> {
+        let scan = matching.scan(self.reads_primary(), &self.partition.source(self.id).queue_id())?;
+        let target_end = matching.scan(!self.reads_primary(), &self.partition.target)?.offsets.end;
+        let (first, copies_from) = match &self.partition.checkpoint {
+            Some(checkpoint) => {
+                (checkpoint.source_next, self.partition.overlap().map_or(0, |overlap| overlap.copies_from))
+            }
+            None => (scan.held.first_gap(scan.offsets.start), target_end),
+        };
+        let mut fingerprint = None;
+        if self.partition.checkpoint.is_none() && first > scan.offsets.start {
+            let records = from_master(&scan.queue, first - 1, 1).await?.records;
+            fingerprint =
+                records.first().filter(|record| record.queue_offset == first - 1).map(|record| record.fingerprint());
+        }
+        let (held, is_cut) = scan.held.longest_from(first);
+        let (compared, is_inexact) = (first..scan.offsets.end.max(first), is_cut || matching.has_forgotten);
+        let overlap = Overlap {
+            at: Timestamp::default(),
+            compared,
+            held,
+            spans: scan.spans.coarse(),
+            target_end,
+            copies_from,
+            is_inexact,
+        };
+        Ok(ComparedPartition { partition: self.id.clone(), overlap, fingerprint })
+    }
+}
+
+async fn from_master<Q: Queue>(queue: &Q, offset: i64, messages: u32) -> Result<Read, RequestError> {
+    let read = queue.read(offset, messages, Duration::ZERO).await?;
+    if read.from_slave {
+        return Err(RequestError::new(
+            ErrorCode::Unreachable,
+            "a slave answers in place of its master, and may lack messages",
+        ));
+    }
+    Ok(read)
+}

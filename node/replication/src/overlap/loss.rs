@@ -1,0 +1,97 @@
+//! Checks that an instance still has the messages that a link relies on.
+//!
+//! A partition notices by itself when its own copies are gone. But it leaves out messages that came from its target,
+//! or that a comparison found there. The checkpoints of both directions tell how far each queue must reach for that.
+
+use causeway_core::fault::{Fault, Resolution};
+use causeway_core::ids::StreamId;
+use causeway_core::name::Name;
+use causeway_core::partition::Partition;
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_core::topic::{Endpoint, QueueId};
+
+use super::{from_master, open_partitions};
+use crate::ports::Queue;
+use crate::request_error::RequestError;
+
+/// A queue as a partition has seen it.
+#[derive(Debug)]
+pub struct Expected<'a> {
+    pub stream: StreamId,
+    pub topic: &'a Endpoint,
+    pub queue: QueueId,
+    pub end: i64,
+    /// Offset after the last copy, if it is the target.
+    copied_to: i64,
+    /// Fingerprint of the message before `end`.
+    fingerprint: Option<u64>,
+    /// True if the committed state already shows a loss.
+    is_lost: bool,
+}
+
+/// The queues of a stream at one of its instances.
+pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl Iterator<Item = Expected<'a>> {
+    open_partitions(view, stream).filter_map(move |(id, partition)| {
+        let (checkpoint, is_lost) = (partition.checkpoint.as_ref()?, shows_loss(view, stream, partition, at));
+        let (topic, queue, end, fingerprint) = if stream.spec.source.instance == *at {
+            (&stream.spec.source, partition.source(id).queue_id(), checkpoint.source_next, checkpoint.fingerprint)
+        } else {
+            (
+                &stream.spec.target,
+                partition.target.clone(),
+                partition.overlap().map_or(0, |overlap| overlap.target_end),
+                None,
+            )
+        };
+        let copied_to = checkpoint
+            .last_copy
+            .filter(|_| stream.spec.target.instance == *at)
+            .map_or(0, |copy| copy.target_offset.saturating_add(1));
+        Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost })
+    })
+}
+
+/// True if a partition has found that an instance lost messages, and cannot bring them back.
+#[must_use]
+pub fn shows_loss(view: &State, stream: &Stream, partition: &Partition, at: &Name) -> bool {
+    let is_source = stream.spec.source.instance == *at;
+    let is_loss = |fault: &Fault| match fault {
+        Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. } => is_source,
+        Fault::TargetLost { .. } => !is_source,
+        _ => false,
+    };
+    // A restart leaves out the messages that once passed the standby.
+    let was_restarted = partition
+        .resolved
+        .iter()
+        .any(|past| is_loss(&past.fault) && matches!(past.resolution, Resolution::Restart { .. }))
+        && view.link_of_stream(stream).is_some_and(|link| link.is_closed(at) && link.copies_both_ways());
+    let went_back = partition
+        .overlap()
+        .zip(partition.checkpoint.as_ref())
+        .is_some_and(|(overlap, checkpoint)| checkpoint.target_next < overlap.copies_from);
+    partition.fault.as_ref().is_some_and(|raised| is_loss(&raised.fault)) || was_restarted || (went_back && !is_source)
+}
+
+impl Expected<'_> {
+    /// Also expects the copies that the partition would make again by itself.
+    #[must_use]
+    pub fn with_copies(self) -> Self {
+        Self { end: self.end.max(self.copied_to), ..self }
+    }
+
+    /// True if the queue ends too early, or has another message at that place.
+    ///
+    /// # Errors
+    /// [`RequestError`] if its master does not answer.
+    pub async fn is_lost<Q: Queue>(&self, queue: &Q) -> Result<bool, RequestError> {
+        let last = self.end.saturating_sub(1).max(0);
+        let read = from_master(queue, last, 1).await?;
+        let found =
+            read.records.first().filter(|record| record.queue_offset == last).map(|record| record.fingerprint());
+        Ok(self.is_lost
+            || read.bounds.maximum < self.end
+            || found.zip(self.fingerprint).is_some_and(|(found, known)| found != known))
+    }
+}

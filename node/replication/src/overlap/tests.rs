@@ -1,0 +1,97 @@
+use std::collections::BTreeMap;
+
+use causeway_test_support::replica::queue;
+use proptest::prelude::*;
+
+use super::matching::{Expired, Matching, Scan};
+use crate::memory::{MemoryQueue, message};
+
+fn filled(numbers: impl IntoIterator<Item = u64>) -> MemoryQueue {
+    let queue = MemoryQueue::default();
+    queue.append_all(numbers.into_iter().map(message));
+    queue
+}
+
+async fn opened(primary: &MemoryQueue, standby: &[MemoryQueue]) -> Matching<MemoryQueue> {
+    let mut scans = vec![Scan::open(true, primary.clone(), queue(0)).await.unwrap()];
+    for (number, one) in (0..).zip(standby) {
+        scans.push(Scan::open(false, one.clone(), queue(number)).await.unwrap());
+    }
+    Matching::new(scans, true)
+}
+
+/// Starts and ends of the held ranges of a side's first queue.
+fn held(matching: &Matching<MemoryQueue>, is_primary: bool) -> Vec<(i64, i64)> {
+    let (ranges, _) = matching.scan(is_primary, &queue(0)).unwrap().held.longest_from(0);
+    ranges.into_iter().map(|range| (range.start, range.end)).collect()
+}
+
+#[tokio::test]
+async fn long_queues_are_compared_with_few_reads_and_a_hole_in_them_is_found() {
+    let (primary, standby) = (filled((0..200_000).filter(|number| *number != 77_777)), filled(0..199_990));
+    let mut matching = opened(&primary, std::slice::from_ref(&standby)).await;
+    matching.run().await.unwrap();
+    assert_eq!(held(&matching, true), [(0, 199_989)]);
+    assert_eq!(held(&matching, false), [(0, 77_777), (77_778, 199_990)]);
+    assert!(primary.reads() < 100, "{}", primary.reads());
+}
+
+#[tokio::test]
+async fn an_empty_standby_needs_no_pass_over_the_primary() {
+    let primary = filled(0..5_000);
+    let mut matching = opened(&primary, &[filled([])]).await;
+    matching.run().await.unwrap();
+    assert_eq!((held(&matching, true), primary.reads()), (Vec::new(), 2));
+}
+
+#[tokio::test]
+async fn equal_messages_count_one_by_one() {
+    let mut matching = opened(&filled([1, 1, 1, 2]), &[filled([1, 1])]).await;
+    matching.run().await.unwrap();
+    assert_eq!(held(&matching, true), [(0, 2)]);
+}
+
+#[tokio::test]
+async fn messages_that_have_expired_at_the_primary_do_not_return() {
+    let mut matching = opened(&filled(600..700), &[filled((0..700).chain([5]))]).await;
+    let born_before = matching.scan(true, &queue(0)).unwrap().oldest.unwrap();
+    matching.scan_mut(false, &queue(0)).unwrap().expired = Some(Expired { born_before, stored_before: i64::MAX });
+    matching.run().await.unwrap();
+    assert_eq!(held(&matching, false), [(0, 700)], "the last one was delayed, and is new");
+}
+
+#[tokio::test]
+async fn a_slave_proves_nothing() {
+    let standby = filled(0..3);
+    let mut matching = opened(&filled(0..9), std::slice::from_ref(&standby)).await;
+    standby.serve_as_slave(true);
+    assert!(matching.run().await.unwrap_err().why.contains("slave"));
+}
+
+proptest! {
+#![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+/// Each message of the primary is in one of two queues of the standby or in none, and may be late there.
+#[test]
+fn no_consumer_is_placed_behind_a_message_that_it_has_not_consumed(places in prop::collection::vec((0..3_u32, 0..8_u64), 0..300)) {
+let numbers = [0, 1].map(|wanted| {
+let here = (0_u64..).zip(&places).filter(|(_, (place, _))| *place == wanted);
+Vec::from_iter(BTreeMap::from_iter(here.map(|(number, (_, late))| ((number + late, number), number))).into_values())
+});
+let matching = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+let mut matching = opened(&filled((0..).take(places.len())), &numbers.clone().map(filled)).await;
+matching.run().await.unwrap();
+matching
+});
+let scan = matching.scan(true, &queue(0)).unwrap();
+let spans = scan.spans.coarse();
+for (consumed, (place, _)) in (0_i64..).zip(&places) {
+prop_assert_eq!(scan.held.first_gap(consumed) > consumed, *place < 2);
+for (id, numbers) in (0..).zip(&numbers) {
+let limit = spans.iter().filter(|span| span.queue == queue(id)).filter_map(|span| span.limit(consumed, None)).min();
+let mut passed = (0..limit.unwrap_or(i64::MAX)).zip(numbers);
+prop_assert!(passed.all(|(_, number)| number.cast_signed() < consumed));
+}
+}
+}
+}

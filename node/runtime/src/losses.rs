@@ -1,0 +1,176 @@
+//! Finds the topics in which an instance of a link has lost messages, and has them filled again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use causeway_core::command::Command;
+use causeway_core::delayed::is_delay_topic;
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::StreamId;
+use causeway_core::link::{Link, RecoveryCommand};
+use causeway_core::name::Name;
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_replication::overlap::loss::{Expected, expected};
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::{TargetQueue, queue_of};
+use causeway_rocketmq::{Client, TopicSettings};
+use futures::{StreamExt as _, TryStreamExt as _};
+
+use crate::connections::{ClientPool, Purpose};
+use crate::proposer::Proposer;
+
+/// Number of queues that are read concurrently.
+const CONCURRENCY: usize = 32;
+
+#[derive(Debug, Default)]
+pub struct Losses {
+    /// Streams that rely on lost messages, with their topics at the instance.
+    pub streams: BTreeMap<StreamId, String>,
+    /// Number of queues of each topic that a broker no longer has, by broker and topic.
+    missing: BTreeMap<(String, String), u32>,
+    /// True if a queue has lost messages, or a broker all topics. Single topics may be deleted on purpose.
+    pub is_of_store: bool,
+}
+
+enum Finding {
+    Whole,
+    Messages,
+    Topic,
+}
+
+impl Losses {
+    /// Reads one message of each queue that these streams have used at an instance.
+    ///
+    /// # Errors
+    /// [`RequestError`] if a master does not answer.
+    pub async fn find(
+        instances: &Arc<ClientPool>,
+        view: &State,
+        streams: &[&Stream],
+        at: &Name,
+    ) -> Result<Self, RequestError> {
+        Self::among(instances, streams.iter().flat_map(|stream| expected(view, stream, at)).collect(), at).await
+    }
+
+    /// Like [`Self::find`], for any queues.
+    ///
+    /// # Errors
+    /// [`RequestError`] if a master does not answer.
+    pub async fn among(
+        instances: &Arc<ClientPool>,
+        queues: Vec<Expected<'_>>,
+        at: &Name,
+    ) -> Result<Self, RequestError> {
+        let client = &instances.connect(at, Purpose::Lookup).await?;
+        let looks = Vec::from_iter(queues.iter().map(|queue| look(client, queue)));
+        let found: Vec<Finding> = futures::stream::iter(looks).buffered(CONCURRENCY).try_collect().await?;
+        let (mut losses, mut with_topics) = (Self::default(), BTreeSet::new());
+        for (Expected { stream, topic, queue, .. }, finding) in queues.iter().zip(found) {
+            match finding {
+                // Every broker has these.
+                Finding::Whole if is_delay_topic(&topic.topic) => continue,
+                Finding::Whole => {
+                    with_topics.insert(&queue.broker);
+                    continue;
+                }
+                Finding::Messages => losses.is_of_store = true,
+                Finding::Topic => {
+                    let count = losses.missing.entry((queue.broker.clone(), topic.topic.clone())).or_default();
+                    *count = queue.queue.saturating_add(1).max(*count);
+                }
+            }
+            losses.streams.insert(*stream, topic.topic.clone());
+        }
+        losses.is_of_store |= losses.missing.keys().any(|(broker, _)| !with_topics.contains(broker));
+        Ok(losses)
+    }
+
+    /// Has the topics filled again. Those that only some brokers have lost get their queues back first; the new streams
+    /// create the others.
+    ///
+    /// # Errors
+    /// [`RequestError`] if a broker or the cluster does not take the change.
+    pub async fn refill<P: Proposer>(
+        &self,
+        proposer: &P,
+        instances: &Arc<ClientPool>,
+        at: &Name,
+    ) -> Result<(), RequestError> {
+        let client = instances.connect(at, Purpose::Lookup).await?;
+        let failed = |error| RequestError::at(at, &error);
+        for ((broker, topic), queues) in &self.missing {
+            let others = client.topic_settings(topic).await.map_err(failed)?.unwrap_or_default();
+            // Name servers can keep the routes of a broker that has restarted quickly. Then no stream would create it.
+            if others.is_empty() && client.refresh_route(topic).await.is_err() {
+                continue;
+            }
+            let like = others.into_iter().next().map_or_else(|| closed(*queues), |other| other.settings);
+            let settings = TopicSettings { read_queues: *queues, write_queues: *queues, ..like };
+            client.create_topic_on(broker, topic, &settings).await.map_err(failed)?;
+        }
+        tracing::warn!(instance = %at, streams = self.streams.len(), "an instance has lost messages, and is filled again");
+        let loss = RecoveryCommand::NoteLoss { instance: at.clone(), streams: self.streams.keys().copied().collect() };
+        let committed = proposer.propose(Command::Recovery(loss)).await;
+        committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()))
+    }
+
+    /// Fails with a sentence about the loss, if there is one.
+    ///
+    /// # Errors
+    /// [`RequestError`] that names the first topic.
+    pub fn expect_none(&self, at: &Name) -> Result<(), RequestError> {
+        let Some(topic) = self.streams.values().next() else { return Ok(()) };
+        Err(RequestError::new(
+            ErrorCode::TargetLost,
+            format!("{at} has lost messages of topic {topic}, and has to be filled again"),
+        ))
+    }
+}
+
+fn closed(queues: u32) -> TopicSettings {
+    let open = TopicSettings::with_queues(queues);
+    TopicSettings { permission: open.permission.writable(false), ..open }
+}
+
+async fn look(client: &Client, expected: &Expected<'_>) -> Result<Finding, RequestError> {
+    let (topic, broker) = (&expected.topic.topic, &expected.queue.broker);
+    match expected.is_lost(&TargetQueue { client: client.clone(), queue: queue_of(topic, &expected.queue) }).await {
+        Ok(true) => Ok(Finding::Messages),
+        Ok(false) => Ok(Finding::Whole),
+        Err(failure) if failure.code == ErrorCode::TimedOut => Err(failure),
+        // Only the broker itself proves that a topic is gone.
+        Err(failure) => match client.topic_settings_on(broker, topic).await {
+            Ok(None) if !is_delay_topic(topic) => Ok(Finding::Topic),
+            // A queue that cannot be read still tells its end.
+            Ok(Some(_)) => {
+                let (_, end) = client.bounds_by_name(&queue_of(topic, &expected.queue)).await?;
+                Ok(if end < expected.end { Finding::Messages } else { Finding::Whole })
+            }
+            _ => Err(failure),
+        },
+    }
+}
+
+/// Keeps a new stream from writing to a standby that lacks earlier messages, which have to come first.
+pub(crate) async fn expect_whole_target<P: Proposer>(
+    proposer: &P,
+    instances: &Arc<ClientPool>,
+    view: &State,
+    stream: &Stream,
+) -> Result<(), RequestError> {
+    let at = &stream.spec.target.instance;
+    // A switchover has just read the old primary to its end.
+    let is_standby = |link: &Link| {
+        link.is_closed(at) && view.links_cooperate() && (link.undecided || link.extensions.lost_at.is_some())
+    };
+    let Some(opposite) = view.opposite_of(stream).filter(|_| view.link_of_stream(stream).is_some_and(is_standby))
+    else {
+        return Ok(());
+    };
+    let losses = Losses::find(instances, view, &[opposite], at).await?;
+    if !losses.streams.is_empty() {
+        losses.refill(proposer, instances, at).await?;
+    }
+    losses.expect_none(at)
+}
