@@ -200,6 +200,23 @@ fn a_link_that_cannot_follow_opens_no_second_primary() {
 }
 
 #[test]
+fn topics_that_other_links_have_moved_are_excluded_before_a_failover() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
+    let patterns = |topics: &[&str]| topics.iter().map(|topic| Pattern::new(*topic).unwrap()).collect();
+    for (wave, topic) in [("ac", "first"), ("ad", "second")] {
+        replica
+            .create(LinkSpec { topics: Selection { include: patterns(&[topic]), exclude: Vec::new() }, ..spec(wave) });
+        ["ab", wave].iter().for_each(|link| drop(replica.follow(&replica.link(link), topic)));
+        replica.moved(wave, Switchover);
+    }
+    assert_eq!(replica.begin("ab", Failover), Some(SwitchRefusal::NotFromPrimary));
+    let mut rest = replica.link("ab");
+    rest.spec.topics.exclude = patterns(&["first", "second"]);
+    replica.apply(Command::put_link(rest.spec, Some(rest.version)));
+    assert_eq!(replica.moved("ab", Failover), "ab:b>a? ac:c>a ad:d>a");
+}
+
+#[test]
 fn conflicts_are_refused_unless_an_earlier_release_made_the_link() {
     let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc"]);
     assert!(matches!(replica.create(spec("db")), Outcome::Refused(Refusal::Shape(ShapeRefusal::SecondPrimary { .. }))));

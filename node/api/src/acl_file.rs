@@ -33,7 +33,6 @@ pub struct AclFile {
 #[serde(deny_unknown_fields)]
 pub struct AclAccount {
     /// Becomes the password.
-    #[serde(deserialize_with = "secret")]
     pub secret_key: SecretText,
     /// True if it may change topics, groups and brokers.
     #[serde(default)]
@@ -50,11 +49,6 @@ pub struct AclAccount {
     /// `GROUP=RIGHT` for each group.
     #[serde(default)]
     pub group_perms: Vec<String>,
-}
-
-/// The usual error would quote a secret that was sent as a number.
-fn secret<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<SecretText, D::Error> {
-    SecretText::deserialize(deserializer).map_err(|_| serde::de::Error::custom("write the secret in quotes"))
 }
 
 /// Splits `NAME=RIGHT`; none for a text that brokers refuse.

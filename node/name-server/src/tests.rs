@@ -410,6 +410,21 @@ fn clients_are_reported_with_their_groups_up_to_a_limit() {
 }
 
 #[test]
+fn clients_follow_a_second_link_from_the_new_primary() {
+    run(async |world| {
+        world.switch();
+        let mut next = world.state.borrow().links[&name("dr")].clone();
+        (next.spec.name, next.spec.source, next.spec.target) = (name("next"), name("hohhot"), name("shanghai"));
+        (next.id.0, next.primary, next.both_ways_since) = (999, name("shanghai"), Some(Timestamp(1)));
+        next.extensions.pending.insert(TOPIC.to_owned(), ());
+        world.state.borrow_mut().links.insert(name("next"), next);
+        world.permit(&[("qingdao", 4), ("hohhot", 4), ("shanghai", 6)]);
+        let route = world.connect("GO").route(TOPIC).await;
+        assert!(route.starts_with("shanghai.a 6"), "{route}");
+    });
+}
+
+#[test]
 fn each_link_moves_its_own_topics_and_the_retries_of_their_groups() {
     run(async |world| {
         let mut other = world.state.borrow().links[&name("dr")].clone();

@@ -80,7 +80,12 @@ impl State {
     #[must_use]
     pub fn new_link(&self, id: LinkId, spec: &LinkSpec, version: u64, at: Timestamp) -> Link {
         let mut link = Link::new(id, spec.clone(), version, at);
-        let was_unlinked = self.instances.get(&spec.target).is_some_and(|target| target.extensions.was_unlinked);
+        let is_excluded = |stream: &Stream| {
+            stream.spec.target.instance == spec.target
+                && self.link_of_stream(stream).is_some_and(|link| !link.spec.selects_stream(stream))
+        };
+        let was_unlinked = self.instances.get(&spec.target).is_some_and(|target| target.extensions.was_unlinked)
+            || (self.links_cooperate() && self.streams.values().any(is_excluded));
         link.extensions.checks_shape = self.links_cooperate();
         link.extensions.is_spare = self.closes_ring(&link);
         link.extensions.compares_topics = was_unlinked && !link.copies_both_ways();

@@ -167,7 +167,7 @@ impl State {
         while let Some(source) = sources.pop() {
             for link in self.links.values().filter(|link| link.spec.direction == Direction::OneWay) {
                 let [from, to] = link.declared();
-                if from == source && links.insert(link.id, link).is_none() {
+                if from == source && links.insert(&link.spec.name, link).is_none() {
                     sources.push(to);
                 }
             }
@@ -247,10 +247,22 @@ impl State {
         }
         let (is_failover, before) = (kind == OperationKind::Failover, self.links_before(link));
         let gives_way = |other: &Link| other.ends() == link.ends() || (is_failover && self.can_follow(other, link));
+        // Only one line of links can be turned around.
+        let has_several_before = |link: &&Link| {
+            self.neighbours(link, &link.primary).iter().filter(|other| other.is_closed(&link.primary)).count() > 1
+        };
+        let is_forked = !before.is_empty() && before.iter().chain([&link]).any(has_several_before);
+        let shares_topics = |other: &&Link| {
+            !other.is_mirror()
+                || !link.is_mirror()
+                || self.topics_of_link(other).iter().any(|topic| link.spec.selects(topic))
+        };
         let is_in_the_way = |other: &&Link| other.is_moving() && !gives_way(other);
         match () {
-            () if !before.iter().all(|other| gives_way(other)) => Some(SwitchRefusal::NotFromPrimary),
-            () if self.connected_links(link).iter().any(is_in_the_way) => Some(SwitchRefusal::OtherInProgress),
+            () if is_forked || !before.iter().all(|other| gives_way(other)) => Some(SwitchRefusal::NotFromPrimary),
+            () if self.connected_links(link).iter().filter(|other| is_in_the_way(other)).any(shares_topics) => {
+                Some(SwitchRefusal::OtherInProgress)
+            }
             () if !is_failover && !link.undecided && self.is_comparing(link) => Some(SwitchRefusal::Filling),
             () => None,
         }

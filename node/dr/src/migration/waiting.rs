@@ -52,10 +52,15 @@ impl Facts {
 pub(super) fn in_use(view: &State, Options { old, links, .. }: &Options, facts: &Facts) -> Vec<Remainder> {
     let mut found = Vec::new();
     for (name, link) in view.links.iter().filter(|(name, _)| links.is_empty() || links.contains(name)) {
-        let is_primary = link.primary == *old && link.spec.direction == Direction::OneWay;
+        let is_primary = link.primary == *old && link.spec.direction == Direction::OneWay && !link.extensions.is_spare;
         if is_primary || link.operation.is_some() && [&link.spec.source, &link.spec.target].contains(&old) {
             let message = format!("link {name} has not finished moving its producers away from {old}");
-            found.push(remainder(Kind::NotSwitched, message, "run `causeway link switchover`, and wait for its end"));
+            let advice = if view.links_before(link).is_empty() {
+                "run `causeway link switchover`, and wait for its end"
+            } else {
+                "other links have moved its topics: delete it, and create it again from their primary"
+            };
+            found.push(remainder(Kind::NotSwitched, message, advice));
         }
     }
     let of_buses = bus_topics::at(view, old).into_iter().map(|topic| namespace::shown(view, old.as_str(), &topic));
