@@ -292,7 +292,8 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let streams = match keep_streams {
         true => format!("{streams} of it kept, each by itself from then on"),
         false => format!(
-            "{streams} of it removed as well, and replicated offsets forgotten: a new link would have to read every topic"
+            "{streams} of it removed as well, and replicated offsets forgotten: a new link would have to read \
+             every topic"
         ),
     };
     let kept = "topics, and what was copied, stay as they are at both instances".to_owned();

@@ -71,7 +71,9 @@ pub async fn keep_watching(context: Context, committer: impl Committer) {
                 }
                 for link in watch.due(context, &view).into_iter().filter(|link| begun.insert(link.id)) {
                     let view = Arc::clone(&view);
-                    failovers.push(async move { (link.id, fail_over(context, committer, turn, &view, &link).await.err()) });
+                    failovers.push(async move {
+                        (link.id, fail_over(context, committer, turn, &view, &link).await.err())
+                    });
                 }
             }
         }

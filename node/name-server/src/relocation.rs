@@ -108,6 +108,14 @@ impl<'a> Position<'a> {
             passed = back.activations.first().map_or(end, |first| first.from)..end;
         }
         let (copies, end) = (OffsetMap::new(cluster, id, forth), new.client.maximum_offset(&new.queue).await.ok()?);
+        // Messages that both instances had before the link are no copies of it, and may count as passed.
+        let common = view.partitions_of(id.stream).flat_map(|(other, partition)| {
+            let spans = partition.overlap().into_iter().flat_map(|overlap| &overlap.spans);
+            spans
+                .filter(|span| span.queue == forth.target)
+                .filter_map(move |span| span.limit(if other == id { consumed } else { 0 }, Some(found)))
+        });
+        let end = common.fold(end, i64::min);
         let mut from = found;
         while node.lease.is_valid_now() {
             let reach = Reach { from, to: end, clear: from, row: 0..0, passed: &passed };

@@ -109,7 +109,7 @@ impl Losses {
             let settings = TopicSettings { read_queues: *queues, write_queues: *queues, ..like };
             client.create_topic_on(broker, topic, &settings).await.map_err(failed)?;
         }
-        tracing::warn!(instance = %at, streams = self.streams.len(), "an instance has lost messages, and is filled again");
+        tracing::warn!(instance = %at, "an instance has lost messages, and is filled again");
         let loss = RecoveryCommand::NoteLoss { instance: at.clone(), streams: self.streams.keys().copied().collect() };
         let committed = proposer.propose(Command::Recovery(loss)).await;
         committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()))

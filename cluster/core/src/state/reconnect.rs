@@ -27,7 +27,7 @@ impl State {
         for (link, left) in [(leader, from)].into_iter().chain(followers.clone()) {
             let is_behind = |other: &&Link| other.primary == *left && !other.has(to);
             // A chain stays as it was configured while its middle is there.
-            let is_chain = |other: &&Link| matches!((leader.declared(), other.declared()), ([first, _], [middle, _]) if first == to && middle == left);
+            let is_chain = |other: &&Link| [leader, other].map(Link::declared).map(|[source, _]| source) == [to, left];
             let behind = self.neighbours(link, left).into_iter().filter(is_behind);
             followers
                 .extend(behind.filter(|other| is_failover || !is_chain(other)).map(|other| (other, other.standby())));
@@ -96,8 +96,14 @@ impl State {
         self.keep_changed(Link { id, spec, desired, version, created_at, extensions, ..link }, entry);
     }
 
+    /// Spares that would protect the same messages and groups.
     fn spares_for<'a>(&'a self, link: &'a Link) -> impl Iterator<Item = &'a Link> {
-        let is_alike = |spare: &&Link| spare.is_mirror() && link.is_mirror() && spare.spec.topics == link.spec.topics;
+        let is_alike = |spare: &&Link| {
+            spare.is_mirror()
+                && link.is_mirror()
+                && spare.spec.selects_like(&link.spec)
+                && (&spare.spec.groups, spare.spec.start) == (&link.spec.groups, link.spec.start)
+        };
         self.links.values().filter(|spare| spare.extensions.is_spare && spare.desired == link.desired).filter(is_alike)
     }
 

@@ -62,7 +62,8 @@ async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path:
     let links = view.expect_replaceable(old, &new)?;
     if view.uses_grpc(&new) || links.iter().any(|link| are_one_cluster(&view, link.other_instance(old), &new)) {
         let message = format!(
-            "{new} is a gRPC port, or another name of an instance of these links: register the name servers of the new cluster"
+            "{new} is a gRPC port, or another name of an instance of these links: register the name servers \
+             of the new cluster"
         );
         return Err(Error::field(ErrorCode::InvalidRequest, "with", message));
     }

@@ -117,6 +117,12 @@ async fn copy(visit: &Visit<'_>, stream: &Stream, Found { queue, record }: &Foun
     if let Some(parked) = partition.parked.iter().find(|parked| parked.offset == offset) {
         return result(CounterpartState::Missing, &format!("it is parked, and can be replayed: {}", parked.reason));
     }
+    if partition.overlap().is_some_and(|overlap| overlap.spans.iter().any(|span| span.source.contains(&offset))) {
+        return result(
+            CounterpartState::Unknown,
+            "the target had these messages before this stream: search there by id",
+        );
+    }
     // Older activations are forgotten, so the first one need not be the start.
     if partition.activations.first().is_some_and(|first| offset < first.from) {
         return result(

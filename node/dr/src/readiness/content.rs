@@ -62,7 +62,8 @@ pub(super) async fn check(context: &Context, view: &State, link: &Link) -> Optio
         (Some(message), _) => found(Verdict::NotReady, message, format!("causeway link refill {name}")),
         (None, Some(message)) => {
             let advice = format!(
-                "if its disks were replaced, move to {standby}, which then fills it again: causeway link failover {name} --to {standby} --force"
+                "if its disks were replaced, move to {standby}, which then fills it again: \
+                 causeway link failover {name} --to {standby} --force"
             );
             found(Verdict::AtRisk, message, advice)
         }
@@ -73,7 +74,8 @@ pub(super) async fn check(context: &Context, view: &State, link: &Link) -> Optio
             };
             let first = &streams.iter().find(is_inexact)?.spec.name;
             let message = format!(
-                "the topics of stream {first} differed too much for an exact comparison, so some messages may be stored twice"
+                "the topics of stream {first} differed too much for an exact comparison, so some messages \
+                 may be stored twice"
             );
             found(Verdict::AtRisk, message, format!("once consumers are past them: causeway link refill {name}"))
         }

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use causeway_test_support::replica::queue;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::matching::{Expired, Matching, Scan};
 use crate::memory::{MemoryQueue, message};
@@ -68,30 +69,37 @@ async fn a_slave_proves_nothing() {
     assert!(matching.run().await.unwrap_err().why.contains("slave"));
 }
 
-proptest! {
-#![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
 /// Each message of the primary is in one of two queues of the standby or in none, and may be late there.
-#[test]
-fn no_consumer_is_placed_behind_a_message_that_it_has_not_consumed(places in prop::collection::vec((0..3_u32, 0..8_u64), 0..300)) {
-let numbers = [0, 1].map(|wanted| {
-let here = (0_u64..).zip(&places).filter(|(_, (place, _))| *place == wanted);
-Vec::from_iter(BTreeMap::from_iter(here.map(|(number, (_, late))| ((number + late, number), number))).into_values())
-});
-let matching = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
-let mut matching = opened(&filled((0..).take(places.len())), &numbers.clone().map(filled)).await;
-matching.run().await.unwrap();
-matching
-});
-let scan = matching.scan(true, &queue(0)).unwrap();
-let spans = scan.spans.coarse();
-for (consumed, (place, _)) in (0_i64..).zip(&places) {
-prop_assert_eq!(scan.held.first_gap(consumed) > consumed, *place < 2);
-for (id, numbers) in (0..).zip(&numbers) {
-let limit = spans.iter().filter(|span| span.queue == queue(id)).filter_map(|span| span.limit(consumed, None)).min();
-let mut passed = (0..limit.unwrap_or(i64::MAX)).zip(numbers);
-prop_assert!(passed.all(|(_, number)| number.cast_signed() < consumed));
+fn check_consumers(places: &[(u32, u64)]) {
+    let numbers = [0, 1].map(|wanted| {
+        let here = (0_u64..).zip(places).filter(|(_, (place, _))| *place == wanted);
+        Vec::from_iter(
+            BTreeMap::from_iter(here.map(|(number, (_, late))| ((number + late, number), number))).into_values(),
+        )
+    });
+    let matching = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+        let mut matching = opened(&filled((0..).take(places.len())), &numbers.clone().map(filled)).await;
+        matching.run().await.unwrap();
+        matching
+    });
+    let scan = matching.scan(true, &queue(0)).unwrap();
+    let spans = scan.spans.coarse();
+    for (consumed, (place, _)) in (0_i64..).zip(places) {
+        assert_eq!(scan.held.first_gap(consumed) > consumed, *place < 2);
+        for (id, numbers) in (0..).zip(&numbers) {
+            let limit =
+                spans.iter().filter(|span| span.queue == queue(id)).filter_map(|span| span.limit(consumed, None)).min();
+            let mut passed = (0..limit.unwrap_or(i64::MAX)).zip(numbers);
+            assert!(passed.all(|(_, number)| number.cast_signed() < consumed));
+        }
+    }
 }
-}
-}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn no_consumer_skips_a_common_message(places in prop::collection::vec((0..3_u32, 0..8_u64), 0..300)) {
+        check_consumers(&places);
+    }
 }
