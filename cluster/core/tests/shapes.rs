@@ -181,6 +181,15 @@ fn a_chain_is_switched_in_order_and_survives_the_loss_of_two_instances() {
 }
 
 #[test]
+fn an_undecided_standby_stays_next_to_the_primary() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc"]);
+    replica.moved("ab", Switchover);
+    replica.moved("bc", Switchover);
+    assert_eq!(replica.moved("bc", Failover), "ab:b>a bc:b>c?");
+    assert_eq!(replica.moved("ab", Switchover), "ab:a>b bc:a>c?");
+}
+
+#[test]
 fn the_spare_of_a_ring_takes_over() {
     let mut replica = Replica::new(CURRENT_VERSION, &["ab", "bc", "ca"]);
     assert_eq!((replica.state.streams.len(), replica.begin("ca", Failover)), (2, Some(SwitchRefusal::Spare)));

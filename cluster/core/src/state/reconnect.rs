@@ -26,8 +26,13 @@ impl State {
         let mut followers = Vec::from_iter(before.iter().map(|link| (*link, &link.primary)));
         for (link, left) in [(leader, from)].into_iter().chain(followers.clone()) {
             let is_behind = |other: &&Link| other.primary == *left && !other.has(to);
-            // A chain stays as it was configured while its middle is there.
-            let is_chain = |other: &&Link| [leader, other].map(Link::declared).map(|[source, _]| source) == [to, left];
+            // A chain stays as it was configured while its middle is there, unless its end may have messages that the
+            // middle lacks: only links at one instance take turns with those.
+            let is_chain = |other: &&Link| {
+                [leader, other].map(Link::declared).map(|[source, _]| source) == [to, left]
+                    && !other.undecided
+                    && !self.is_comparing(other)
+            };
             let behind = self.neighbours(link, left).into_iter().filter(is_behind);
             followers
                 .extend(behind.filter(|other| is_failover || !is_chain(other)).map(|other| (other, other.standby())));
