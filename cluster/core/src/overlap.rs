@@ -40,7 +40,7 @@ pub struct Span {
 }
 
 impl Overlap {
-    /// Whether the message at a source offset is left out; none if it was not compared.
+    /// True if the message at a source offset is left out; none if it was not compared.
     #[must_use]
     pub fn holds(&self, offset: i64) -> Option<bool> {
         self.compared.contains(&offset).then(|| {

@@ -137,7 +137,7 @@ impl Replica {
         .join(" ")
     }
 
-    /// Where the name server and the buses of an instance use the topic.
+    /// Primary of the topic for the name server and for the buses of an instance.
     fn used(&self, at: &str) -> [String; 2] {
         let topic = Endpoint { instance: name(at), topic: "orders".to_owned() };
         [

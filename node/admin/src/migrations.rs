@@ -77,7 +77,7 @@ async fn finish(
     let (mut links, mut faults) = (Vec::new(), Vec::new());
     for name in named.iter().take(MAXIMUM_LINK_ENTRIES) {
         match links::find(&view, name) {
-            Ok(link) if link.spec.source == old || link.spec.target == old => links.push(link.spec.name.clone()),
+            Ok(link) if link.has(&old) => links.push(link.spec.name.clone()),
             Ok(_) => faults.push(invalid("links", format!("link {name} has no end at {old}: name one that has"))),
             Err(error) => faults.push(RequestFault::of(error.code(), "links", error.to_string())),
         }

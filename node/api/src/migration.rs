@@ -57,7 +57,7 @@ pub struct FinishRequest {
 pub struct Reading<T> {
     /// Identifies the work.
     pub id: String,
-    /// How far it is.
+    /// Its progress.
     pub progress: ReadProgress,
     /// None while it goes on.
     pub result: Option<T>,
@@ -75,7 +75,7 @@ pub struct ReadProgress {
     pub total: usize,
 }
 
-/// What an instance holds, and what stands in the way of moving it.
+/// Contents of an instance, and the obstacles to its migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Assessment {
@@ -109,9 +109,9 @@ pub struct Assessment {
     pub waves: Vec<Wave>,
     /// The waves for `causeway apply`; none without a new instance.
     pub file: Option<WavesFile>,
-    /// What could not be read. If there is any, lists and figures are incomplete.
+    /// Failed reads. If there are any, lists and figures are incomplete.
     pub missing: Vec<String>,
-    /// What brokers do not tell.
+    /// Facts that brokers do not report.
     pub uncovered: Vec<String>,
 }
 
@@ -185,7 +185,7 @@ pub struct AssessedClient {
     pub language: Option<String>,
     /// Its release, or the release whose protocol it speaks.
     pub version: Option<String>,
-    /// How it sends or consumes.
+    /// Kind of producer or consumer.
     pub kind: ClientKind,
 }
 
@@ -207,11 +207,11 @@ pub struct DifferentSetting {
 pub struct Obstacle {
     /// Its kind, for programs.
     pub kind: ObstacleKind,
-    /// Whether it must be removed first.
+    /// Its severity: a problem must be removed first.
     pub severity: ObstacleSeverity,
     /// The topics, groups, brokers or settings that it concerns.
     pub subjects: BTreeSet<String>,
-    /// What would happen.
+    /// Its effect.
     pub message: String,
     /// The remedy.
     pub advice: String,
@@ -305,7 +305,7 @@ pub struct WavesFile {
     pub sites: Vec<PutSite>,
 }
 
-/// What remains at the old instance, and what became of each topic and group.
+/// Remainders at the old instance, and the result for each topic and group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MigrationAccount {
@@ -327,7 +327,7 @@ pub struct MigrationAccount {
     pub topics: Vec<TopicAccount>,
     /// Every consumer group.
     pub groups: Vec<GroupAccount>,
-    /// What brokers do not tell.
+    /// Facts that brokers do not report.
     pub uncovered: Vec<String>,
 }
 
@@ -345,9 +345,9 @@ pub struct Remainder {
     pub count: Option<u64>,
     /// When waiting ends at the latest, by the broker's clock; none if somebody has to act.
     pub until: Option<Timestamp>,
-    /// What remains.
+    /// Its description.
     pub message: String,
-    /// What to do.
+    /// The remedy.
     pub advice: String,
 }
 
@@ -378,7 +378,7 @@ pub enum RemainderKind {
     Traffic,
 }
 
-/// What became of a topic.
+/// Result for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicAccount {
@@ -413,7 +413,7 @@ pub enum TopicOutcome {
     Remaining,
 }
 
-/// What became of a consumer group.
+/// Result for a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupAccount {

@@ -54,6 +54,12 @@ impl Link {
         self.ends().contains(&instance)
     }
 
+    /// True if the link fills an instance without asking. Consumers at a primary would get all messages again.
+    #[must_use]
+    pub fn may_fill(&self, instance: &Name) -> bool {
+        self.is_closed(instance) || self.spec.direction == Direction::TwoWay
+    }
+
     /// True while producers move. A failover that only waits to close the lost instance does not count.
     #[must_use]
     pub fn is_moving(&self) -> bool {

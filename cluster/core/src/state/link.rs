@@ -15,7 +15,7 @@ use crate::stream::{DesiredState, LinkMember, Stream, StreamSpec};
 
 impl State {
     pub fn streams_of_link<'a>(&'a self, link: &'a Name) -> impl Iterator<Item = &'a Stream> {
-        self.streams.values().filter(move |stream| stream.link.as_ref().is_some_and(|member| member.link == *link))
+        self.streams.values().filter(move |stream| stream.is_of_link(link))
     }
 
     pub(super) fn put_link(
@@ -207,8 +207,7 @@ impl State {
         };
         let link = self.link_by_id(id).filter(|link| link.spec.selects(&found.topic)).filter(connects);
         let Some(link) = link.cloned() else { return Ok(Outcome::Done) };
-        let readers = self.streams_reading(&found.source);
-        if readers.iter().filter_map(|stream| stream.link.as_ref()).any(|member| member.link == link.spec.name) {
+        if self.link_stream(&link, &found.source).is_some() {
             return Ok(Outcome::Done);
         }
         let name =

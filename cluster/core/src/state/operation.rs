@@ -44,7 +44,7 @@ impl State {
     /// The link, if `to` can become its primary.
     pub fn expect_switchable(&self, name: &Name, kind: OperationKind, to: &Name) -> Result<&Link, Refusal> {
         let link = self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
-        if ![&link.spec.source, &link.spec.target].contains(&to) {
+        if !link.has(to) {
             return Err(Refusal::NoSuchInstance(to.clone()));
         }
         let is_failover = kind == OperationKind::Failover;
@@ -164,7 +164,7 @@ impl State {
     /// Restarts the streams from the standby, which read at their start which delayed messages were delivered in its
     /// place.
     fn restart_streams_from_standby(&mut self, link: &Link) {
-        let of_link = |stream: &&mut Stream| stream.link.as_ref().is_some_and(|member| member.link == link.spec.name);
+        let of_link = |stream: &&mut Stream| stream.is_of_link(&link.spec.name);
         for stream in self.streams.values_mut().filter(of_link) {
             if stream.spec.source.instance == *link.standby() {
                 stream.version = stream.version.saturating_add(1);
@@ -230,7 +230,7 @@ impl State {
             return Err(Refusal::CannotSwitch { link: link.clone(), why: SwitchRefusal::InProgress });
         }
         let fits = |OffsetRange { partition: id, from, to }: &&OffsetRange| {
-            let of_link = |stream: &&Stream| stream.link.as_ref().is_some_and(|member| member.link == *link);
+            let of_link = |stream: &&Stream| stream.is_of_link(link);
             let stream = self.stream_by_id(id.stream).filter(of_link);
             let partition = self.partitions.get(id).filter(|partition| partition.fault.is_none());
             let checkpoint = partition.and_then(|partition| partition.checkpoint.as_ref());

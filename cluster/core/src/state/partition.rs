@@ -222,7 +222,7 @@ impl State {
     #[must_use]
     pub fn starts_by_own_clock(&self, stream: &Stream, partition: &Partition) -> bool {
         let StartPosition::Timestamp(start) = partition.start else { return false };
-        let link = stream.link.as_ref().and_then(|member| self.links.get(&member.link));
+        let link = self.link_of_stream(stream);
         let of_link = link.into_iter().flat_map(|link| [Some(link.created_at), link.both_ways_since]);
         let mut times = of_link.flatten().chain([stream.created_at, stream.started_at]);
         times.any(|time| time.0.saturating_sub(CLOCK_MARGIN_MILLISECONDS) == start)

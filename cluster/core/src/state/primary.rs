@@ -49,7 +49,7 @@ impl State {
     /// The stream of a link that copies a topic.
     #[must_use]
     pub fn link_stream(&self, link: &Link, from: &Endpoint) -> Option<&Stream> {
-        let is_member = |stream: &&Stream| stream.link.as_ref().is_some_and(|member| member.link == link.spec.name);
+        let is_member = |stream: &&Stream| stream.is_of_link(&link.spec.name);
         self.streams_reading(from).into_iter().find(is_member)
     }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use super::{Entry, State, later};
 use crate::checkpoint::Checkpoint;
 use crate::ids::{StreamId, Timestamp};
-use crate::link::{ComparedPartition, ComparedStream, Direction, Link, RecoveryCommand};
+use crate::link::{ComparedPartition, ComparedStream, Link, RecoveryCommand};
 use crate::name::Name;
 use crate::outcome::{Outcome, Refusal, SwitchRefusal};
 use crate::overlap::Overlap;
@@ -82,11 +82,10 @@ impl State {
     /// to be reported again afterwards.
     fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
         let before = self.clone();
-        let may_fill = |link: &Link| link.is_closed(at) || link.spec.direction == Direction::TwoWay;
         let reported = streams
             .iter()
             .filter_map(|id| before.stream_by_id(*id))
-            .filter(|stream| before.link_of_stream(stream).is_some_and(may_fill));
+            .filter(|stream| before.link_of_stream(stream).is_some_and(|link| link.may_fill(at)));
         let topics = BTreeSet::from_iter(
             reported.flat_map(|stream| [&stream.spec.source, &stream.spec.target]).filter(|end| end.instance == *at),
         );
@@ -261,7 +260,7 @@ impl State {
 
 /// Prepares a link for an instance that lacks messages and offsets in its pending topics.
 pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
-    if link.spec.direction == Direction::OneWay && link.primary == *at {
+    if !link.may_fill(at) {
         // The middle of a chain. The link before it brings its offsets, and may lose its own source meanwhile.
         link.both_ways_since.get_or_insert(entry.at);
         return;

@@ -197,7 +197,7 @@ impl State {
 
     /// Returns true if a link would create the stream again.
     fn is_selected(&self, stream: &Stream) -> bool {
-        let link = stream.link.as_ref().and_then(|member| self.links.get(&member.link));
+        let link = self.link_of_stream(stream);
         link.is_some_and(|link| link.spec.selects_stream(stream))
     }
 

@@ -1,4 +1,4 @@
-//! How the links of a topic hang together.
+//! Finds the links that share a topic, and checks their shape.
 //!
 //! They form a tree whose root takes the producers, so each message has one path to each instance. The primary of a
 //! link is its end towards that root. Links of earlier releases can have any shape, so every walk is bounded.

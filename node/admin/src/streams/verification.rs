@@ -15,7 +15,6 @@ use causeway_api::verification::{
 use causeway_core::error_code::ErrorCode;
 use causeway_core::findings::Findings;
 use causeway_core::ids::Incarnation;
-use causeway_core::link::Direction;
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
@@ -75,7 +74,7 @@ async fn last(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
 async fn expect_filled(site: &AppState, view: &State, stream: &Stream) -> Result<(), Error> {
     let Some(link) = view.link_of_stream(stream) else { return Ok(()) };
     let at = &stream.spec.target.instance;
-    if !link.is_closed(at) && link.spec.direction == Direction::OneWay {
+    if !link.may_fill(at) {
         return Ok(());
     }
     if stream.comparing_since().is_some() || view.partitions_of(stream.id).any(|(_, partition)| partition.lacking() > 0)

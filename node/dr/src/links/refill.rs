@@ -10,7 +10,7 @@ use std::time::Duration;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
-use causeway_core::link::{Direction, Link, RecoveryCommand};
+use causeway_core::link::{Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
@@ -265,7 +265,6 @@ impl<P> Topics for Refilling<P> {
     }
 }
 
-/// Instances that a link fills without asking. Consumers at a primary would get all messages again.
 fn fillable(link: &Link) -> impl Iterator<Item = &Name> {
-    link.ends().into_iter().filter(|at| link.is_closed(at) || link.spec.direction == Direction::TwoWay)
+    link.ends().into_iter().filter(|at| link.may_fill(at))
 }

@@ -256,7 +256,7 @@ async fn give_streams<P: Proposer>(
     let (again, new): (Vec<_>, Vec<_>) = topics.into_iter().partition(|found| refused.contains_key(&found.source));
     // Asked before each proposal, because all nodes go through the same list.
     let is_followed = |found: &FoundTopic| {
-        let is_member = |stream: &Stream| stream.link.as_ref().is_some_and(|member| member.link == link.spec.name);
+        let is_member = |stream: &Stream| stream.is_of_link(&link.spec.name);
         proposer.view().streams_reading(&found.source).into_iter().any(is_member)
     };
     let proposals =

@@ -23,7 +23,7 @@ use crate::context::Context;
 
 const POLL: Duration = Duration::from_millis(250);
 
-/// What one stream has made of one queue.
+/// Progress of one stream in one queue.
 #[derive(Debug, Clone)]
 pub(super) struct Copied {
     pub instance: Name,
@@ -59,7 +59,7 @@ fn parts<'a>(view: &'a State, old: &Name, ends: &BTreeMap<Queue, i64>) -> Vec<(Q
             .filter(|stream| is_here(&stream.spec.source.instance) && !is_here(&stream.spec.target.instance))
     };
     let has_moved = |stream: &Stream| {
-        let link = stream.link.as_ref().and_then(|member| view.links.get(&member.link));
+        let link = view.link_of_stream(stream);
         link.is_some_and(|link| link.primary == stream.spec.target.instance && link.spec.selects_stream(stream))
     };
     let moved: BTreeSet<_> =

@@ -46,7 +46,7 @@ pub(super) struct Survey {
     pub unread_transactions: BTreeSet<String>,
     /// Reads that have failed.
     pub missing: BTreeSet<String>,
-    /// What these brokers never tell.
+    /// Facts that these brokers never report.
     pub uncovered: BTreeSet<String>,
 }
 

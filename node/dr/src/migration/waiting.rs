@@ -1,4 +1,4 @@
-//! What remains at the old instance outside the queues of its topics. Pure.
+//! Lists the remainders at the old instance outside the queues of its topics. Pure.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ pub(super) fn in_use(view: &State, Options { old, links, .. }: &Options, facts: 
     let mut found = Vec::new();
     for (name, link) in view.links.iter().filter(|(name, _)| links.is_empty() || links.contains(name)) {
         let is_primary = link.primary == *old && link.spec.direction == Direction::OneWay && !link.extensions.is_spare;
-        if is_primary || link.operation.is_some() && [&link.spec.source, &link.spec.target].contains(&old) {
+        if is_primary || link.operation.is_some() && link.has(old) {
             let message = format!("link {name} has not finished moving its producers away from {old}");
             let advice = if view.links_before(link).is_empty() {
                 "run `causeway link switchover`, and wait for its end"

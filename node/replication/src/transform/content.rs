@@ -21,7 +21,7 @@ impl TargetContent {
         Self { overlap: partition.extensions.overlap.clone(), emptied_at }
     }
 
-    /// Whether the target has a record; none if it was not compared.
+    /// True if the target has a record; none if it was not compared.
     pub(super) fn holds(&self, record: &Record) -> Option<bool> {
         self.overlap.as_ref()?.holds(record.queue_offset)
     }

@@ -289,7 +289,7 @@ async fn find<P: Proposer>(
     }
     let copied = view.partitions_of(stream.id).any(|(_, partition)| partition.checkpoint.is_some());
     let like = (source_client, source, queues_wanted(stream.spec.mapping, queues.len()));
-    let of_link = stream.link.as_ref().and_then(|member| view.links.get(&member.link));
+    let of_link = view.link_of_stream(stream);
     let role = match of_link {
         // Brokers refuse dead letters of their consumers if the topic is closed.
         Some(_) if target.topic.starts_with(DEAD_LETTER_PREFIX) => TopicRole::Primary,

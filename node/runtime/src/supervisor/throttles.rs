@@ -28,7 +28,7 @@ impl StreamThrottles {
             return Some(pace);
         }
         let Delivery { throttle, maximum_tasks, .. } = stream.spec.delivery;
-        let pace = Arc::new(match stream.link.as_ref().and_then(|member| view.links.get(&member.link)) {
+        let pace = Arc::new(match view.link_of_stream(stream) {
             Some(link) => {
                 let total = self.total_of(me, view, (link.id, stream.spec.source.instance.clone()));
                 StreamThrottle::of_link(throttle, maximum_tasks, total)
