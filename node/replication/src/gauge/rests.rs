@@ -43,30 +43,41 @@ impl fmt::Display for RestReason {
 /// Pauses of one partition.
 #[derive(Debug, Default)]
 pub struct Rests {
-    /// In microseconds.
-    live_first: AtomicU64,
-    broker_limit: AtomicU64,
+    live_first: Pauses,
+    broker_limit: Pauses,
+}
+
+/// Pauses for one kind of reason.
+#[derive(Debug, Default)]
+struct Pauses {
+    microseconds: AtomicU64,
     latest: Mutex<Option<(RestReason, Instant)>>,
+}
+
+impl Pauses {
+    fn recent_reason(&self) -> Option<RestReason> {
+        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.as_ref().filter(|(_, at)| at.elapsed() < SHOWN).map(|(reason, _)| reason.clone())
+    }
 }
 
 impl Rests {
     /// Records a pause.
     pub fn add(&self, reason: &RestReason, time: Duration) {
-        let counter = match reason {
+        let pauses = match reason {
             RestReason::LiveFirst { .. } => &self.live_first,
             RestReason::BrokerLimit { .. } => &self.broker_limit,
         };
-        counter.fetch_add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some((reason.clone(), Instant::now()));
+        pauses.microseconds.fetch_add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        *pauses.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some((reason.clone(), Instant::now()));
     }
 
     #[must_use]
     pub fn figures(&self) -> RestFigures {
-        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         RestFigures {
-            live_first_us: self.live_first.load(Ordering::Relaxed),
-            broker_limit_us: self.broker_limit.load(Ordering::Relaxed),
-            reason: latest.as_ref().filter(|(_, at)| at.elapsed() < SHOWN).map(|(reason, _)| reason.clone()),
+            live_first_us: self.live_first.microseconds.load(Ordering::Relaxed),
+            broker_limit_us: self.broker_limit.microseconds.load(Ordering::Relaxed),
+            reason: self.broker_limit.recent_reason().or_else(|| self.live_first.recent_reason()),
         }
     }
 }
@@ -78,7 +89,7 @@ pub struct RestFigures {
     pub live_first_us: u64,
     /// Microseconds paused because of a broker's limit.
     pub broker_limit_us: u64,
-    /// Reason for current pauses.
+    /// Reason for current pauses. If both kinds alternate, it is the broker's limit, which then sets the rate.
     pub reason: Option<RestReason>,
 }
 
@@ -100,5 +111,17 @@ mod tests {
         assert_eq!(rests.figures(), RestFigures { live_first_us, broker_limit_us, reason: None });
         let live = RestReason::LiveFirst { share_percent: 20 };
         assert_eq!(live.to_string(), "live messages go first (share 20 %)");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_for_live_messages_does_not_hide_the_limit_of_a_broker() {
+        let (rests, live) = (Rests::default(), RestReason::LiveFirst { share_percent: 50 });
+        let limit = RestReason::BrokerLimit { broker: "broker-a".to_owned(), bytes: 1 };
+        rests.add(&limit, Duration::from_millis(400));
+        tokio::time::advance(SHOWN / 2).await;
+        rests.add(&live, Duration::from_millis(50));
+        assert_eq!(rests.figures().reason, Some(limit));
+        tokio::time::advance(SHOWN / 2).await;
+        assert_eq!(rests.figures().reason, Some(live));
     }
 }
