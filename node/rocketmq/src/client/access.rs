@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
+use super::broker::properties;
 use super::{Client, body_json};
 use crate::credentials::LiveCredentials;
 use crate::error::{Class, Error};
@@ -209,10 +210,8 @@ fn one_of(value: &Value, [yes, no]: [&str; 2]) -> Option<bool> {
     (is(yes) || is(no)).then(|| is(yes))
 }
 
-fn is_set(properties: &str, property: &str) -> bool {
-    let value =
-        |line: &str| line.split_once('=').map(|(name, value)| (name.trim() == property, value.trim() == "true"));
-    properties.lines().any(|line| value(line) == Some((true, true)))
+fn is_set(text: &str, name: &str) -> bool {
+    properties(text).any(|property| property == (name, "true"))
 }
 
 /// Parses a list of named elements.

@@ -59,9 +59,7 @@ pub struct BrokerLimits {
 impl BrokerLimits {
     fn from_properties(text: &str) -> Self {
         let mut limits = Self::default();
-        for line in text.lines() {
-            let Some((name, value)) = line.split_once('=') else { continue };
-            let (name, value) = (name.trim(), value.trim());
+        for (name, value) in properties(text) {
             let number = || value.parse().ok();
             match name {
                 "maxMessageSize" => limits.maximum_message_bytes = number(),
@@ -88,11 +86,16 @@ impl BrokerLimits {
     }
 }
 
+/// Names and values in the configuration of a broker. Apache's brokers separate them by `=`, those of rocketmq-rust by
+/// `:`.
+pub(super) fn properties(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines().filter_map(|line| line.split_once(['=', ':'])).map(|(name, value)| (name.trim(), value.trim()))
+}
+
 /// Value of a name in the configuration of a broker; `None` if it is missing or empty.
 pub(super) fn value_of(text: &str, name: &str) -> Option<String> {
-    let mut settings = text.lines().filter_map(|line| line.split_once('='));
-    let (_, value) = settings.find(|(known, _)| known.trim() == name)?;
-    Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+    let (_, value) = properties(text).find(|(known, _)| *known == name)?;
+    Some(value.to_owned()).filter(|value| !value.is_empty())
 }
 
 /// Parses `10s`, `5m`, `2h` or `1d`.
@@ -264,6 +267,12 @@ mod tests {
         assert_eq!(BrokerLimits::from_properties("messageDelayLevel=1s 5x").delay_levels, None);
         assert!(!BrokerLimits::from_properties("storeType=default").rocksdb_queues);
         assert!(BrokerLimits::from_properties("storeType=defaultRocksDB\nx=y").rocksdb_queues);
+    }
+
+    #[test]
+    fn a_name_ends_at_the_first_separator_of_either_kind() {
+        let found = Vec::from_iter(properties("namesrvAddr=a:9876\r\nlabels:zone=1\nnothing"));
+        assert_eq!(found, [("namesrvAddr", "a:9876"), ("labels", "zone=1")]);
     }
 
     #[test]

@@ -7,7 +7,7 @@
 
 use serde_json::Value;
 
-use super::broker::if_supported;
+use super::broker::{if_supported, value_of};
 use super::{Client, body_json};
 use crate::error::Error;
 use crate::wire::code::request;
@@ -37,10 +37,8 @@ impl ColdReadLimit {
 
     /// `None` if the broker has no limit.
     fn from_properties(text: &str) -> Option<Self> {
-        let value =
-            |name: &str| text.lines().filter_map(|line| line.split_once('=')).find(|(known, _)| known.trim() == name);
-        let number = |name: &str| value(name).and_then(|(_, value)| value.trim().parse().ok()).unwrap_or(u64::MAX);
-        let is_on = value("coldDataFlowControlEnable").is_some_and(|(_, value)| value.trim() == "true");
+        let number = |name: &str| value_of(text, name).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX);
+        let is_on = value_of(text, "coldDataFlowControlEnable").is_some_and(|value| value == "true");
         is_on.then(|| Self { group: number("cgColdReadThreshold"), all: number("globalColdReadThreshold"), read: 0 })
     }
 
