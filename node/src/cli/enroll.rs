@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::format;
 use causeway_runtime::secrets::KEY_FILE;
 
 use crate::app;
@@ -111,7 +112,7 @@ pub(super) fn verify(peer: &str) -> Result<(), Failure> {
 }
 
 fn next(path: Option<&Path>, screen: &mut Screen) {
-    let config = path.map_or_else(String::new, |path| format!(" --config {}", path.display()));
+    let config = path.map_or_else(String::new, |path| format!(" --config {}", format::word(path)));
     screen.line(format!("  next   causeway run{config}"));
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use causeway_api::acl_file::AlignRequest;
 use causeway_api::drift::{AlignResult, AlignedDifference, Alignment, DifferenceView, Drift};
-use causeway_core::format::time;
+use causeway_core::format::{self, time};
 use serde_json::{Value, json};
 
 use crate::cli::Session;
@@ -69,7 +69,7 @@ pub fn show(session: &mut Session, name: &str, users: &Users) -> Result<Exit, Fa
     session.screen.table(&table);
     say_if_more(session, has_more);
     if can_align {
-        let files = users.acl_file.iter().map(|file| format!(" --acl-file {}", file.display()));
+        let files = users.acl_file.iter().map(|file| format!(" --acl-file {}", format::word(file)));
         let users: String = with_users.then(|| " --with-users".to_owned()).into_iter().chain(files).collect();
         let clear = if without_tls { " --without-tls" } else { "" };
         session

@@ -11,6 +11,7 @@ use causeway_api::expected::reworded;
 use causeway_api::site::{LinkResult, SiteOperationView, SitePlan, SitePreview, SiteView};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::file_text::decode;
+use causeway_core::format;
 use causeway_core::site::{MoveState, Side};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
@@ -53,7 +54,7 @@ pub(super) fn begin(session: &mut Session, request: &str, to: Side, options: &Mo
         session.screen.json(&answer);
     } else {
         text::preview(&mut session.screen, &preview);
-        session.screen.line(format!("the plan is saved; apply it with: causeway site apply {}", file.display()));
+        session.screen.line(format!("the plan is saved; apply it with: causeway site apply {}", format::word(file)));
     }
     Ok(Exit::Done)
 }
