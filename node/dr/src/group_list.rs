@@ -10,11 +10,11 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::request_error::RequestError;
 use futures::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
-use crate::links::groups::{Comparison, Ends, GroupLook, Scope, look};
+use crate::links::groups::{Comparison, Ends, GroupLook, Scope, discount_backlogs, look};
 use crate::links::offset_sync::keeps_groups;
 use crate::links::offset_translator::OffsetTranslator;
 use crate::links::pops::Pops;
@@ -151,7 +151,13 @@ pub async fn looks(
         REQUEST_TIMEOUT.as_secs()
     );
     let late = || RequestError { code: ErrorCode::TimedOut, why };
-    timeout(REQUEST_TIMEOUT, looks).await.unwrap_or_else(|_| Err(late()))
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let (ends, mut comparison) = timeout_at(deadline, looks).await.unwrap_or_else(|_| Err(late()))?;
+    if group.is_none() {
+        // Without it, the counts of the list are upper bounds.
+        _ = timeout_at(deadline, discount_backlogs(&ends, view, &mut translator, &mut comparison)).await;
+    }
+    Ok((ends, comparison))
 }
 
 fn shown(
@@ -187,7 +193,7 @@ fn shown(
     GroupView {
         home,
         queues: standings().count().saturating_add(recorded),
-        repeated_messages: if recorded > 0 { None } else { repeated.chain([Some(ahead)]).sum() },
+        repeated_messages: if recorded > 0 || failure().is_some() { None } else { repeated.chain([Some(ahead)]).sum() },
         why: remark.or_else(failure).or_else(unknown).or(of_stream),
         held_back: remarks.held_back.get(&name).cloned(),
         name,
@@ -216,6 +222,7 @@ mod tests {
             retired: Vec::new(),
             clear: 10,
             passed: 0..0,
+            is_passed_exact: false,
         };
         let look = |found: &[Option<i64>]| {
             let standings = found.iter().copied().map(standing).collect();
@@ -224,6 +231,9 @@ mod tests {
         let none = GroupRemarks::default();
         let repeated = |found| shown(&link, "g".to_owned(), look(found), (&none, &[])).repeated_messages;
         assert_eq!([repeated(&[Some(7), Some(10), Some(12)]), repeated(&[Some(7), None])], [Some(3), None]);
+        let mut untranslated = look(&[Some(10)]);
+        untranslated.looks[0].failure = Some("another queue cannot be read".to_owned());
+        assert_eq!(shown(&link, "g".to_owned(), untranslated, (&none, &[])).repeated_messages, None);
         let moved = look(&[Some(7), Some(14), Some(12)]);
         let moved = GroupFacts { ahead: ahead(&moved.looks[0]), ..moved };
         assert_eq!(shown(&link, "g".to_owned(), moved, (&none, &[])).repeated_messages, Some(3 + 6));

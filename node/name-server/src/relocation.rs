@@ -104,10 +104,10 @@ impl<'a> Position<'a> {
             _ = timeout(CHECKPOINT_TIMEOUT, views.wait_for(|view| copied(view) >= Some(consumed))).await;
             let back = views.borrow().partitions.get(id)?.clone();
             let end =
-                OffsetMap::new(cluster, id, &back).passed(&old, back.checkpoint.as_ref()?, consumed).await.ok()?;
+                OffsetMap::of_link(cluster, id, &back).passed(&old, back.checkpoint.as_ref()?, consumed).await.ok()?;
             passed = back.activations.first().map_or(end, |first| first.from)..end;
         }
-        let (copies, end) = (OffsetMap::new(cluster, id, forth), new.client.maximum_offset(&new.queue).await.ok()?);
+        let (copies, end) = (OffsetMap::of_link(cluster, id, forth), new.client.maximum_offset(&new.queue).await.ok()?);
         // Messages that both instances had before the link are no copies of it, and may count as passed.
         let common = view.partitions_of(id.stream).flat_map(|(other, partition)| {
             let spans = partition.overlap().into_iter().flat_map(|overlap| &overlap.spans);

@@ -7,6 +7,7 @@
 //! With a two-way link, the target's queues also hold messages that were produced there. The group has consumed such a
 //! message if it has consumed its copy at the source.
 
+mod backlog;
 mod common;
 mod due;
 mod queues;
@@ -27,6 +28,7 @@ use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 
+pub(crate) use self::backlog::discount_backlogs;
 use self::due::DueGroups;
 use self::queues::Queues;
 use self::tables::{OffsetTables, has_topic};
@@ -76,6 +78,8 @@ pub struct TargetOffsets {
     pub retired: Vec<PartitionId>,
     /// Messages produced at the target whose copies the group has consumed at the source.
     pub passed: Range<i64>,
+    /// True if it is known to have consumed none of the later messages produced at the target.
+    pub is_passed_exact: bool,
 }
 
 impl TargetOffsets {
@@ -377,6 +381,7 @@ fn stand(
         consumed: consumed.iter().map(|(part, offset)| (part.id.clone(), *offset)).collect(),
         retired: retired.partitions.clone(),
         passed,
+        is_passed_exact: false,
     });
 }
 

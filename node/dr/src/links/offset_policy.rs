@@ -179,6 +179,7 @@ mod tests {
             consumed: Vec::new(),
             retired: Vec::new(),
             passed: 0..0,
+            is_passed_exact: false,
         };
         let look = GroupLook { standings: vec![standing], ..GroupLook::default() };
         let noted = noted.map(|noted| (("g".to_owned(), place), noted)).into_iter().collect();

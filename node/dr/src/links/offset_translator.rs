@@ -16,6 +16,8 @@ const CONCURRENCY: usize = 32;
 pub(super) enum Wanted {
     /// From a source offset to the target offset of the first copy at or after it.
     Place,
+    /// From a source offset to the target offset after the last copy before it.
+    EndOfCopies,
     /// From a consumed offset among the copies to the consumed offset among the originals.
     Passed,
 }
@@ -59,7 +61,7 @@ impl OffsetTranslator {
         let maps = || maps.lock().unwrap_or_else(PoisonError::into_inner);
         let searches = questions.into_iter().map(|(id, question)| async move {
             let known = maps().remove(id).filter(|places| places.holds_for(question.partition));
-            let mut places = known.unwrap_or_else(|| OffsetMap::new(cluster, id, question.partition));
+            let mut places = known.unwrap_or_else(|| OffsetMap::of_link(cluster, id, question.partition));
             if are_all {
                 places.keep_only(&question.offsets);
             }
@@ -78,6 +80,7 @@ impl Question<'_> {
         for offset in self.offsets {
             let answer = match self.wanted {
                 Wanted::Place => places.of(&self.copies, checkpoint, offset).await,
+                Wanted::EndOfCopies => places.end_of_copies_before(&self.copies, checkpoint, offset).await,
                 Wanted::Passed => places.passed(&self.copies, checkpoint, offset).await.map(Some),
             };
             answers.insert(offset, answer.map_err(|failure| failure.why));

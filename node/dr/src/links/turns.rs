@@ -107,6 +107,7 @@ mod tests {
                 consumed,
                 retired,
                 passed,
+                is_passed_exact: false,
             };
             GroupLook { standings: vec![standing], ..GroupLook::default() }
         };

@@ -61,4 +61,11 @@ impl WayBack<'_> {
             self.partition.overlap().map(|_| BEFORE_ALL).or(self.partition.activations.first().map(|first| first.from));
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
+
+    /// True if a group has consumed no original after those that it has passed. An end of 0 can mean that nothing is
+    /// certain, and messages that both instances had are consumed without copies.
+    pub(super) fn is_exact(&self, passed: &Range<i64>, consumed: &Offsets) -> bool {
+        (passed.end > 0 || consumed.get(&self.copies) == Some(&0))
+            && self.partition.overlap().is_none_or(|overlap| overlap.compared.end <= passed.end)
+    }
 }

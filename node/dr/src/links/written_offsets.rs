@@ -216,6 +216,7 @@ pub(super) mod tests {
             consumed: vec![(keeper.clone(), 5)],
             retired: Vec::new(),
             passed: 0..0,
+            is_passed_exact: false,
         }
     }
 

@@ -4,6 +4,8 @@
 //! of filters and other producers. Copies are in source order, and each records from which source offset on it accounts
 //! for. So a single record proves the result, and few reads find it.
 
+mod search;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use causeway_core::provenance::{Provenance, StreamKey};
 use causeway_rocketmq::wire::record::Record;
 use tokio::time::Instant;
 
+use self::search::Search;
 use crate::ports::Queue;
 use crate::recover::adoption::last_maker;
 use crate::recover::tail::{CopyFinder, OwnCopy};
@@ -24,13 +27,10 @@ use crate::request_error::RequestError;
 /// Number of records per read of a search. The first read requests one, which is the right one if nothing is filtered.
 pub(super) const PULL: u32 = 32;
 
-/// Maximum number of reads per search. If nobody else writes to the queue, bisection needs fewer.
-const MOST_READS: u32 = 128;
-
 /// Number of records before the first copy that are searched for those of another cluster.
 const ADOPTION_SEARCH: i64 = 10_000;
 
-/// Time for which a failed search is not repeated, because it needs up to [`MOST_READS`] reads.
+/// Time for which a failed search is not repeated, because it needs many reads.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of records that one call of [`OffsetMap::advance`] reads.
@@ -44,6 +44,8 @@ pub struct OffsetMap {
     target: (Incarnation, u64),
     /// Source offset at which copying began or was restarted, or a later one.
     began: Option<i64>,
+    /// No message before this source offset has a copy.
+    originals_from: i64,
     /// Whether copying began after the copies of another cluster; none until that matters.
     has_adopted: Option<bool>,
     /// There is no copy before this target offset.
@@ -87,12 +89,21 @@ impl OffsetMap {
             own,
             target: Self::life(partition),
             began: Self::began(partition),
+            originals_from: 0,
             has_adopted: partition.overlap().map(|_| false),
             copies_from: partition.overlap().map_or(0, |overlap| overlap.copies_from),
             found,
             missed,
             passed,
         }
+    }
+
+    /// For a partition of a link. Unlike the oldest streams, it has recorded where it began, so a search can end at its
+    /// first copy.
+    pub fn of_link(cluster: ClusterId, id: &PartitionId, partition: &Partition) -> Self {
+        let map = Self::new(cluster, id, partition);
+        let is_exact = partition.activations.len() == 1 && partition.rewinds == 0;
+        Self { originals_from: map.began.filter(|_| is_exact).unwrap_or(0), ..map }
     }
 
     fn began(partition: &Partition) -> Option<i64> {
@@ -163,7 +174,7 @@ impl OffsetMap {
             return Err(failure.clone());
         }
         let minimum = queue.minimum().await?.max(self.copies_from);
-        let found = Search { queue, own: &self.own, offset, last, reads: 0 }.run(minimum).await;
+        let found = Search::new(queue, &self.own, offset.max(self.originals_from), last).run(minimum).await;
         if let Ok(first) = found
             && self.began.is_some_and(|began| offset < began)
         {
@@ -177,6 +188,30 @@ impl OffsetMap {
             Err(_) => {}
         }
         found.map(Some)
+    }
+
+    /// Target offset after the last copy of a message before a source offset; none if there is no such copy. Unlike the
+    /// result of [`Self::of`], it is before the messages of other producers that follow this copy.
+    ///
+    /// # Errors
+    /// As for [`Self::of`].
+    pub async fn end_of_copies_before<Q: Queue>(
+        &mut self,
+        queue: &Q,
+        checkpoint: &Checkpoint,
+        offset: i64,
+    ) -> Result<Option<i64>, RequestError> {
+        let Some(next) = self.of(queue, checkpoint, offset).await? else { return Ok(None) };
+        let (_, rewinds) = self.target;
+        let Some(last) = checkpoint.last_copy.filter(|last| offset <= last.source_offset && rewinds == 0) else {
+            return Ok(Some(next));
+        };
+        let Some(copy) = self.first_from(queue, last, next).await? else { return Ok(Some(next)) };
+        if copy.previous_copy_end <= self.originals_from {
+            return Ok(None);
+        }
+        let previous = self.of(queue, checkpoint, copy.previous_copy_end.saturating_sub(1)).await?;
+        Ok(previous.filter(|previous| *previous < next).map(|previous| previous.saturating_add(1)))
     }
 
     /// Fails if this partition continued after copies of another cluster in this range. A group that is placed at its
@@ -218,9 +253,7 @@ impl OffsetMap {
             // Messages removed by retention may not have been consumed, and the source may still have them.
             return Ok(0);
         }
-        let mut search = Search { queue, own: &self.own, offset: 0, last, reads: 0 };
-        let copies = search.copies(consumed.max(self.copies_from), last.target_offset.saturating_add(1), 1).await?;
-        let found = copies.first().map_or(0, |copy| copy.previous_copy_end);
+        let found = self.first_from(queue, last, consumed).await?.map_or(0, |copy| copy.previous_copy_end);
         self.passed.insert(consumed, found);
         Ok(found)
     }
@@ -240,9 +273,17 @@ impl OffsetMap {
         let Some(last) = checkpoint.last_copy.filter(|_| self.passed.contains_key(&consumed)) else {
             return Ok(passed);
         };
-        let mut search = Search { queue, own: &self.own, offset: 0, last, reads: 0 };
-        let copies = search.copies(consumed.max(self.copies_from), last.target_offset.saturating_add(1), 1).await?;
-        Ok(copies.first().map_or(passed, |copy| copy.place.source_offset))
+        Ok(self.first_from(queue, last, consumed).await?.map_or(passed, |copy| copy.place.source_offset))
+    }
+
+    /// First copy from a target offset on.
+    async fn first_from<Q: Queue>(
+        &self,
+        queue: &Q,
+        last: LastCopy,
+        from: i64,
+    ) -> Result<Option<OwnCopy>, RequestError> {
+        Search::new(queue, &self.own, self.originals_from, last).first_from(from.max(self.copies_from)).await
     }
 
     /// Determines how far a group can be advanced that has consumed some partitions up to these source offsets.
@@ -284,96 +325,6 @@ impl OffsetMap {
                 next = read.bounds.minimum.min(to);
             }
         }
-    }
-}
-
-/// Searches the first copy of a source offset or a later one. The last copy is such a copy.
-struct Search<'a, Q> {
-    queue: &'a Q,
-    own: &'a CopyFinder,
-    offset: i64,
-    last: LastCopy,
-    reads: u32,
-}
-
-impl<Q: Queue> Search<'_, Q> {
-    async fn run(mut self, minimum: i64) -> Result<i64, RequestError> {
-        // `after` is such a copy, `before` an earlier one. The result is in `low..high`, or it is `after`. No such copy
-        // is between `high` and `after`.
-        let (mut after, mut before): (LastCopy, Option<LastCopy>) = (self.last, None);
-        let (mut low, mut high) = (minimum, after.target_offset.saturating_add(1));
-        let (mut wanted, mut stride) = (1, 1_i64);
-        while low < high {
-            // Only between two known copies: further back may be a long range without any.
-            let halving = before.is_some() && self.reads > 6 && self.reads.is_multiple_of(2);
-            let nearest = LastCopy { target_offset: after.target_offset.min(high), ..after };
-            let guess = if halving { low.midpoint(high) } else { self.guess(before, nearest, stride) };
-            stride = stride.saturating_mul(2);
-            let from = guess.clamp(low, high.saturating_sub(1));
-            let copies = self.copies(from, high, wanted).await?;
-            wanted = PULL;
-            let is_after = |copy: &&OwnCopy| copy.place.source_offset >= self.offset;
-            let Some(first) = copies.iter().find(is_after) else {
-                match copies.last() {
-                    Some(last) => (before, low) = (Some(last.place), last.place.target_offset.saturating_add(1)),
-                    None => high = from,
-                }
-                continue;
-            };
-            if first.previous_copy_end <= self.offset {
-                return Ok(first.place.target_offset);
-            }
-            (after, high) = (first.place, from);
-        }
-        if before.is_none() {
-            // Retention removed the earlier copies.
-            return Ok(after.target_offset);
-        }
-        // There are late copies in between, or some copies are missing.
-        let why = format!("the copies around source offset {} do not follow each other at the target", self.offset);
-        Err(RequestError::new(ErrorCode::Busy, why))
-    }
-
-    /// Estimates the target offset by interpolation between two known copies. Without an earlier copy, assumes that
-    /// one of `stride` messages is a copy.
-    fn guess(&self, before: Option<LastCopy>, after: LastCopy, stride: i64) -> i64 {
-        let Some(before) = before else {
-            let copies = after.source_offset.saturating_sub(self.offset);
-            return after.target_offset.saturating_sub(copies.saturating_mul(stride));
-        };
-        let part = |from: i64, to: i64| i128::from(to).saturating_sub(i128::from(from)).max(0);
-        let whole = part(before.source_offset, after.source_offset).max(1);
-        let places = part(before.target_offset, after.target_offset);
-        let ahead = places.saturating_mul(part(before.source_offset, self.offset)).checked_div(whole).unwrap_or(0);
-        // Starts a few records earlier, so that one read returns both the result and the copy before it.
-        let ahead = i64::try_from(ahead).unwrap_or(i64::MAX).saturating_sub(i64::from(PULL / 4));
-        before.target_offset.saturating_add(ahead)
-    }
-
-    /// First copies from an offset on, from a single read, which may include some after `end`. Empty if there is none
-    /// before `end`.
-    async fn copies(&mut self, from: i64, end: i64, wanted: u32) -> Result<Vec<OwnCopy>, RequestError> {
-        let (mut next, mut wanted) = (from, wanted);
-        while next < end {
-            if self.reads >= MOST_READS {
-                let why = format!("no copy was found near offset {from} of the target in {MOST_READS} reads");
-                return Err(RequestError::new(ErrorCode::Busy, why));
-            }
-            self.reads = self.reads.saturating_add(1);
-            let read = self.queue.read(next, wanted, Duration::ZERO).await?;
-            let copies: Vec<OwnCopy> = read.records.iter().filter_map(|record| self.own.recognise(record)).collect();
-            if !copies.is_empty() {
-                return Ok(copies);
-            }
-            let behind = read.records.last().map(|record| record.queue_offset.saturating_add(1));
-            let behind = behind.unwrap_or(read.bounds.minimum);
-            if behind <= next {
-                let why = format!("the target returns nothing at offset {next} although copies stand behind it");
-                return Err(RequestError::new(ErrorCode::InstanceRefused, why));
-            }
-            (next, wanted) = (behind, PULL);
-        }
-        Ok(Vec::new())
     }
 }
 

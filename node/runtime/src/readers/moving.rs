@@ -193,7 +193,7 @@ impl<'a> Translator<'a> {
     }
 
     fn map(&self, copied: &Copied<'_>) -> OffsetMap {
-        OffsetMap::new(self.view.cluster.unwrap_or_default(), copied.id, copied.partition)
+        OffsetMap::of_link(self.view.cluster.unwrap_or_default(), copied.id, copied.partition)
     }
 
     async fn translate(self) -> Result<Translation, RequestError> {

@@ -1,6 +1,7 @@
 //! Links between real clusters: topics, consumer groups, users, drills, and the move of producers and consumers.
 
 mod access_control;
+mod backlog;
 mod buses;
 mod delayed;
 mod drift;

@@ -137,6 +137,7 @@ impl<'a> Queues<'a> {
             let look = looks.entry(GroupTopic { group: group.to_owned(), topic: topic.to_owned() }).or_default();
             stand(look, (place, self.retired.get(place).unwrap_or(&none_retired)), &of_parts, present, (found, passed));
             if let Some(standing) = look.standings.last_mut().filter(|standing| standing.place == *place) {
+                standing.is_passed_exact = back.is_some_and(|back| back.is_exact(&standing.passed, consumed));
                 self.common.hold_back(standing, consumed);
             }
         }

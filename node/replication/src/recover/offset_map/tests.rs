@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use causeway_core::ids::{Epoch, InstanceIdentity, StreamId};
 use causeway_core::provenance::ProvenanceWriter;
+use causeway_core::rules::Activation;
 use causeway_test_support::replica::queue as source;
 use causeway_test_support::two_streams::partition_at;
 
@@ -10,13 +11,19 @@ use crate::memory::{MemoryQueue, Message, message};
 /// A target queue with copies of these source offsets, each accounting for the records skipped before it. `None`
 /// stands for a message of another producer.
 fn target(copies: impl IntoIterator<Item = Option<i64>>) -> (MemoryQueue, OffsetMap, Checkpoint) {
+    target_from(0, copies)
+}
+
+/// The same for a partition that began at a source offset.
+fn target_from(began: i64, copies: impl IntoIterator<Item = Option<i64>>) -> (MemoryQueue, OffsetMap, Checkpoint) {
     let copies: Vec<Option<i64>> = copies.into_iter().collect();
     let is_ordered = copies.iter().flatten().is_sorted();
     let (id, queue) = (PartitionId { stream: StreamId(3), source: source(0).into() }, MemoryQueue::default());
-    let partition = partition_at(0);
-    let places = OffsetMap::new(ClusterId(1), &id, &partition);
+    let mut partition = partition_at(0);
+    partition.activations = vec![Activation { version: Default::default(), from: began }];
+    let places = OffsetMap::of_link(ClusterId(1), &id, &partition);
     let own = &places.own;
-    let (mut next, mut last_copy) = (0, None);
+    let (mut next, mut last_copy) = (began, None);
     for (target_offset, copy) in (0_i64..).zip(copies) {
         let Some(offset) = copy else {
             queue.append_all([message(7)]);
@@ -74,6 +81,43 @@ async fn copies_behind_a_long_pause_are_found_in_a_shared_queue() {
     let (queue, mut places, checkpoint) = target(copies.clone());
     for offset in [100, 101, 300, 480] {
         assert_eq!(places.of(&queue, &checkpoint, offset).await, Ok(Some(defined(&copies, offset))), "{offset}");
+    }
+}
+
+#[tokio::test]
+async fn the_first_copy_is_found_behind_a_large_backlog_from_before_a_switchover() {
+    let (queue, mut places, checkpoint) = target_from(60_000, (0..130_000).map(|at| (at >= 100_000).then_some(at)));
+    places.has_adopted = Some(false);
+    for offset in [0, 59_999, 60_000, 99_000, 99_999] {
+        let reads = queue.reads();
+        assert_eq!(places.of(&queue, &checkpoint, offset).await, Ok(Some(100_000)), "{offset}");
+        assert_eq!(places.end_of_copies_before(&queue, &checkpoint, offset).await, Ok(None), "{offset}");
+        assert_eq!(places.passed(&queue, &checkpoint, offset).await, Ok(60_000), "{offset}");
+        assert!(queue.reads() - reads < 50, "{} reads for {offset}", queue.reads() - reads);
+    }
+}
+
+#[tokio::test]
+async fn a_large_backlog_between_two_switchovers_is_jumped_over_in_both_directions() {
+    let (queue, mut places, checkpoint) = target((0..60_000).map(|at| (!(9_000..50_000).contains(&at)).then_some(at)));
+    for offset in [9_000, 20_000, 49_999] {
+        assert_eq!(places.of(&queue, &checkpoint, offset).await, Ok(Some(50_000)));
+        assert_eq!(places.end_of_copies_before(&queue, &checkpoint, offset).await, Ok(Some(9_000)));
+        assert_eq!(places.passed(&queue, &checkpoint, offset).await, Ok(9_000));
+    }
+}
+
+#[tokio::test]
+async fn no_copy_is_overlooked_between_long_rows_of_other_messages() {
+    let is_copy = |at: &i64| [300, 777, 1_400].contains(at) || (1_000..1_050).contains(at) || *at >= 2_000;
+    let copies = Vec::from_iter((0..2_010).map(|at| Some(at).filter(is_copy)));
+    let (queue, mut places, checkpoint) = target_from(100, copies.clone());
+    for offset in 0..checkpoint.source_next {
+        assert_eq!(places.of(&queue, &checkpoint, offset).await, Ok(Some(defined(&copies, offset))), "{offset}");
+        let end = copies.iter().flatten().rfind(|at| **at < offset).map(|at| at + 1);
+        assert_eq!(places.end_of_copies_before(&queue, &checkpoint, offset).await, Ok(end), "{offset}");
+        let next = copies.iter().flatten().copied().find(|at| *at >= offset).unwrap_or(checkpoint.source_next);
+        assert_eq!(places.first_unconsumed(&queue, &checkpoint, offset).await, Ok(next), "{offset}");
     }
 }
 
