@@ -268,3 +268,27 @@ fn only_a_standby_is_replaced_and_only_by_an_instance_without_the_topics() {
     assert_eq!(replica.state.links_serving(&name("a")).len(), 2, "clients of the old name are still served");
     assert_eq!(replica.apply(Command::DeleteInstance { name: name("a") }), Outcome::Done);
 }
+
+#[test]
+fn a_refill_is_refused_while_another_link_moves_its_topics() {
+    // An earlier release lets the second link of a chain begin a switchover.
+    let mut replica = Replica::new(6, &["ab", "bc"]);
+    assert_eq!(replica.begin("bc", Switchover), None);
+    replica.version = CURRENT_VERSION;
+    let refill = Command::Recovery(RecoveryCommand::Refill { link: name("ab") });
+    let refusal = Refusal::CannotSwitch { link: name("ab"), why: SwitchRefusal::OtherInProgress };
+    assert_eq!(replica.apply(refill.clone()), Outcome::Refused(refusal));
+    replica.settle();
+    assert_eq!(replica.apply(refill), Outcome::Done);
+    assert!(replica.state.is_comparing(&replica.link("ab")));
+}
+
+#[test]
+fn streams_are_kept_only_after_their_comparison() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
+    replica.apply(Command::Recovery(RecoveryCommand::Refill { link: name("ab") }));
+    assert_eq!([true, false].map(|keep| replica.state.expect_deletable(&name("ab"), keep).is_ok()), [false, true]);
+    replica.settle();
+    assert_eq!(replica.apply(Command::DeleteLink { name: name("ab"), keep_streams: true }), Outcome::Done);
+    assert_eq!(replica.state.streams.len(), 1);
+}

@@ -32,6 +32,7 @@ use causeway_dr::migration::finish::warnings;
 use causeway_dr::readiness::majority::undecidable_without;
 use causeway_dr::summary::{shown, shown_with, surveys};
 use causeway_dr::text::counted;
+use causeway_dr::text::named;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use serde_json::json;
@@ -275,8 +276,10 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     let link = find(&view, &path)?;
     check_version(&request, link.version)?;
     let name = link.spec.name.clone();
-    site.context.cluster.view().expect_no_site(&name, None).map_err(Refusal::from)?;
-    let streams = counted(view.streams_of_link(&name).count(), "stream");
+    site.context.cluster.view().expect_deletable(&name, keep_streams)?;
+    let (uncompared, streams): (Vec<_>, Vec<_>) =
+        view.streams_of_link(&name).partition(|stream| keep_streams && stream.comparing_since().is_some());
+    let streams = counted(streams.len(), "stream");
     // A deletion never fails for lack of a permit.
     let warnings = match site.probe_permit() {
         Ok(_permit) => warnings(&site.context.dr(), link, who.sees_everything()).await,
@@ -298,6 +301,12 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     };
     let kept = "topics, and what was copied, stay as they are at both instances".to_owned();
     let mut effects = vec![format!("link {name} {would} removed"), streams, kept];
+    if !uncompared.is_empty() {
+        let names = named(uncompared.iter().map(|stream| &stream.spec.name));
+        effects.push(format!(
+            "these streams cannot be kept, because their topics were excluded before a comparison: {names}"
+        ));
+    }
     effects.extend(link.fences.iter().map(|(instance, users)| {
         let users = users.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         format!("access control of {instance} goes on keeping {users} from sending: see mqadmin listAcl")

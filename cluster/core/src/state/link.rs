@@ -142,13 +142,21 @@ impl State {
         members.into_iter().try_for_each(|(stream, desired)| self.set_desired(&stream, desired, entry.at).map(drop))
     }
 
-    pub(super) fn delete_link(&mut self, name: &Name, keep_streams: bool, entry: Entry) -> Result<Outcome, Refusal> {
-        expect_idle(self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?)?;
+    /// Checks that a link can be deleted. Its streams cannot go on alone before it has compared their topics.
+    pub fn expect_deletable(&self, name: &Name, keep_streams: bool) -> Result<(), Refusal> {
+        let link = self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
+        expect_idle(link)?;
         self.expect_no_site(name, None)?;
+        if keep_streams && self.is_comparing(link) {
+            return Err(Refusal::CannotSwitch { link: name.clone(), why: SwitchRefusal::Filling });
+        }
+        Ok(())
+    }
+
+    pub(super) fn delete_link(&mut self, name: &Name, keep_streams: bool, entry: Entry) -> Result<Outcome, Refusal> {
+        self.expect_deletable(name, keep_streams)?;
         if !keep_streams {
             self.wake_spare(name, entry);
-        } else if self.links.get(name).is_some_and(|link| self.is_comparing(link)) {
-            return Err(Refusal::CannotSwitch { link: name.clone(), why: SwitchRefusal::Filling });
         }
         let link = self.links.remove(name).filter(|_| self.links_cooperate());
         for end in link.iter().flat_map(Link::ends) {

@@ -46,6 +46,9 @@ impl State {
         let why = match () {
             () if link.extensions.is_spare => SwitchRefusal::Spare,
             () if link.is_moving() => SwitchRefusal::InProgress,
+            () if self.any_is_moving(&self.stale_streams(link.standby(), self.streams_of_link(name))) => {
+                SwitchRefusal::OtherInProgress
+            }
             () => return Ok(link),
         };
         Err(Refusal::CannotSwitch { link: name.clone(), why })
@@ -78,19 +81,25 @@ impl State {
         used.map(move |(id, partition)| if is_source { partition.source_broker(id) } else { &partition.target.broker })
     }
 
+    /// All streams that share a topic at an instance with one that has found a loss there.
+    fn stale_streams<'a>(&self, at: &Name, reported: impl Iterator<Item = &'a Stream>) -> Vec<&Stream> {
+        let reported = reported.filter(|stream| self.link_of_stream(stream).is_some_and(|link| link.may_fill(at)));
+        let topics = BTreeSet::from_iter(
+            reported.flat_map(|stream| [&stream.spec.source, &stream.spec.target]).filter(|end| end.instance == *at),
+        );
+        topics.into_iter().flat_map(|topic| self.streams_using(topic)).collect()
+    }
+
+    fn any_is_moving(&self, streams: &[&Stream]) -> bool {
+        streams.iter().filter_map(|stream| self.link_of_stream(stream)).any(Link::is_moving)
+    }
+
     /// Resets these topics in all links of the instance. Links that move producers need their streams, so the loss has
     /// to be reported again afterwards.
     fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
         let before = self.clone();
-        let reported = streams
-            .iter()
-            .filter_map(|id| before.stream_by_id(*id))
-            .filter(|stream| before.link_of_stream(stream).is_some_and(|link| link.may_fill(at)));
-        let topics = BTreeSet::from_iter(
-            reported.flat_map(|stream| [&stream.spec.source, &stream.spec.target]).filter(|end| end.instance == *at),
-        );
-        let stale = Vec::from_iter(topics.into_iter().flat_map(|topic| before.streams_using(topic)));
-        if stale.iter().filter_map(|stream| before.link_of_stream(stream)).any(Link::is_moving) {
+        let stale = before.stale_streams(at, streams.iter().filter_map(|id| before.stream_by_id(*id)));
+        if before.any_is_moving(&stale) {
             return;
         }
         for link in before.links.values().filter(|link| stale.iter().any(|stream| stream.is_of_link(&link.spec.name))) {

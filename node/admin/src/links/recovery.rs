@@ -43,7 +43,8 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     expect_rights(&who, &link.spec)?;
     super::check_version(&request, link.version)?;
     let (name, primary, standby) = (&link.spec.name, &link.primary, link.standby());
-    view.expect_refillable(name)?;
+    // Links that the user does not see can be in the way too.
+    app.context.cluster.view().expect_refillable(name)?;
     let effect = if dry_run {
         format!(
             "link {name} would compare its topics, and copy from {primary} what {standby} lacks, with group offsets"

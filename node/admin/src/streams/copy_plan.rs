@@ -14,6 +14,7 @@ use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
+use causeway_dr::links::topics::is_of_brokers;
 use causeway_replication::queue_mapping::{partition_count, queues_wanted};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
@@ -325,8 +326,8 @@ async fn same_cluster(source: &Client, target: &Client, spec: &StreamSpec, is_on
 /// knows those names.
 async fn named_like_a_broker(client: &Client, end: &Endpoint) -> Option<Finding> {
     let brokers = client.brokers().await.ok()?;
-    let own = |name: &str| name == end.topic || end.topic == format!("{name}_REPLY_TOPIC");
-    let taken = brokers.iter().any(|broker| own(&broker.name) || own(&broker.cluster));
+    let names = brokers.into_iter().flat_map(|broker| [broker.name.to_string(), broker.cluster]).collect();
+    let taken = is_of_brokers(&end.topic, &names);
     let message = "is named like a broker or cluster of the instance: brokers use it for themselves";
     taken.then(|| row(FindingKind::Topic, format!("source topic {}", end.topic), Verdict::Failed, message))
 }

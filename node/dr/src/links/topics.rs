@@ -170,6 +170,12 @@ pub(super) async fn names(
     Ok((topics, own.collect(), present))
 }
 
+/// True for a topic that brokers create for themselves. `names` are those of the brokers and their clusters.
+#[must_use]
+pub fn is_of_brokers(topic: &str, names: &BTreeSet<String>) -> bool {
+    names.contains(topic) || topic.strip_suffix(REPLIES).is_some_and(|name| names.contains(name))
+}
+
 fn online(brokers: &[BrokerInfo]) -> BTreeSet<String> {
     brokers.iter().filter(|broker| broker.master.is_some()).map(|broker| broker.name.to_string()).collect()
 }
@@ -193,8 +199,7 @@ fn select(
             }
             continue;
         }
-        let is_own = own.contains(&whole) || whole.strip_suffix(REPLIES).is_some_and(|cluster| own.contains(cluster));
-        if is_foreign || is_own || !is_ordinary(&topic) {
+        if is_foreign || is_of_brokers(&whole, own) || !is_ordinary(&topic) {
             continue;
         }
         let names = if is_back(link, &source.name) {

@@ -208,7 +208,12 @@ pub(super) fn report(view: &State, options: &Options, facts: &Facts, at: Timesta
         clients: old.clients.clone(),
         users: facts.users.clone(),
         settings: facts.new.as_ref().map(|new| different_settings(old, new)).unwrap_or_default(),
-        obstacles: obstacles::find(facts, &topics, load.bytes_per_second() >= options.bytes_per_second),
+        obstacles: obstacles::find(
+            facts,
+            &topics,
+            &filled(view, options),
+            load.bytes_per_second() >= options.bytes_per_second,
+        ),
         size_bytes: load.bytes,
         bytes_per_second: options.bytes_per_second,
         copy_seconds: load.seconds(options.bytes_per_second).filter(|_| facts.is_complete()),
@@ -227,6 +232,13 @@ fn linked(view: &State, Options { old, new, .. }: &Options) -> BTreeMap<String, 
     streams
         .map(|(stream, link)| (namespace::shown(view, old.as_str(), &stream.spec.source.topic), link.spec.name.clone()))
         .collect()
+}
+
+/// Topics of the new instance that streams write to.
+fn filled(view: &State, options: &Options) -> BTreeSet<String> {
+    let targets = view.streams.values().map(|stream| &stream.spec.target);
+    let at_new = targets.filter(|end| options.new.as_ref() == Some(&end.instance));
+    at_new.map(|end| namespace::shown(view, end.instance.as_str(), &end.topic)).collect()
 }
 
 fn different_settings(old: &Survey, new: &Survey) -> Vec<DifferentSetting> {

@@ -18,13 +18,19 @@ use crate::links::drift::brokers::{ACCESS, differences};
 #[derive(Default)]
 struct Found(BTreeMap<(ObstacleSeverity, Kind, String, &'static str), BTreeSet<String>>);
 
-pub(super) fn find(facts: &Facts, topics: &[AssessedTopic], is_too_slow: bool) -> Vec<Obstacle> {
+/// `filled` are the topics of the new instance that streams write to.
+pub(super) fn find(
+    facts: &Facts,
+    topics: &[AssessedTopic],
+    filled: &BTreeSet<String>,
+    is_too_slow: bool,
+) -> Vec<Obstacle> {
     let mut found = Found::default();
     found.brokers(facts);
     for assessed in topics {
         let Some(topic) = facts.old.topics.get(&assessed.name) else { continue };
         found.topic(&assessed.name, topic);
-        found.at_new(facts, assessed);
+        found.at_new(facts, assessed, filled.contains(&assessed.name));
     }
     found.clients(facts);
     found.waiting(&facts.old);
@@ -146,9 +152,18 @@ impl Found {
         }
     }
 
-    fn at_new(&mut self, facts: &Facts, AssessedTopic { name, link, needed_type, .. }: &AssessedTopic) {
+    fn at_new(
+        &mut self,
+        facts: &Facts,
+        AssessedTopic { name, link, needed_type, .. }: &AssessedTopic,
+        is_filled: bool,
+    ) {
         let there = facts.new.as_ref().and_then(|new| new.topics.get(name));
-        if link.is_none() && there.is_some_and(|topic| topic.messages() > 0) {
+        if link.is_none() && is_filled {
+            let message = "a stream already writes to the topic at the new instance";
+            let advice = "find it with `causeway stream list`, and leave the topic out of its wave or use --rename";
+            self.add(Problem, Kind::TopicExists, name, message, advice);
+        } else if link.is_none() && there.is_some_and(|topic| topic.messages() > 0) {
             let message =
                 "the topic has messages at the new instance: a link would close it to producers and add copies";
             self.add(

@@ -18,6 +18,7 @@ use causeway_runtime::group_names::is_reserved;
 use super::progress::Progress;
 use crate::context::Context;
 use crate::links::drift::brokers;
+use crate::links::topics::is_of_brokers;
 
 const CHECK_INTERVAL: &str = "transactionCheckInterval";
 
@@ -176,8 +177,7 @@ impl<'a> Reader<'a> {
         let mut survey = Survey::default();
         survey.absent.extend(listed.iter().map(|info| info.name.to_string()).chain(instance.brokers.keys().cloned()));
         let mut of_brokers = survey.absent.clone();
-        of_brokers
-            .extend(listed.iter().flat_map(|info| [info.cluster.clone(), format!("{}_REPLY_TOPIC", info.cluster)]));
+        of_brokers.extend(listed.iter().map(|info| info.cluster.clone()));
         survey.absent.retain(|broker| !masters.iter().any(|master| ***master == **broker));
         let reader = Self { client, spec: instance.spec.clone(), progress };
         let read = async |broker: &Arc<str>| match reader.broker(broker).await {
@@ -230,7 +230,7 @@ impl<'a> Reader<'a> {
         let own_group = |full: &str| self.own(full).filter(|group| !is_internal(group));
         let tables = self.progress.each(step, &mut survey.missing, survey.brokers.keys().cloned(), read).await;
         for (broker, (topics, groups, offsets)) in tables {
-            for (full, settings) in topics.into_iter().filter(|(full, _)| !of_brokers.contains(full)) {
+            for (full, settings) in topics.into_iter().filter(|(full, _)| !is_of_brokers(full, of_brokers)) {
                 let Some(name) = self.own(&full).filter(|name| !is_system(name)) else { continue };
                 if !name.strip_prefix(RETRY_PREFIX).or(name.strip_prefix(DEAD_LETTER_PREFIX)).is_some_and(is_internal) {
                     survey.topics.entry(name).or_default().settings.insert(Arc::clone(&broker), settings);

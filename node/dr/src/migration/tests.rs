@@ -10,7 +10,7 @@ use causeway_core::link::Pattern;
 use causeway_core::state::State;
 use causeway_replication::message_kinds::{Kind, Sample};
 use causeway_rocketmq::{Permission, Queue, QueueExtent, TopicSettings};
-use causeway_test_support::two_streams::{name, with_a_link};
+use causeway_test_support::two_streams::{name, with_a_bus, with_a_link};
 
 use super::account::account;
 use super::assess::{self, Traffic};
@@ -49,7 +49,7 @@ fn assessed(view: &State, old: Survey, new: Survey) -> Assessment {
         .map(|(name, topic)| (name.clone(), Traffic { sample: sample(), last_hour: topic.messages() }));
     let facts = assess::Facts { traffic: traffic.collect(), old, new: Some(new), users: None };
     let options =
-        assess::Options { old: name("old"), new: Some(name("new")), bytes_per_second: 100, without_tls: false };
+        assess::Options { old: name("qingdao"), new: Some(name("hohhot")), bytes_per_second: 100, without_tls: false };
     assess::report(view, &options, &facts, NOW)
 }
 
@@ -66,14 +66,34 @@ fn groups_and_their_clients_tie_topics_into_waves_with_free_names() {
         kind: ClientKind::Push,
     }));
     let mut view = State::clone(&with_a_link());
-    view.links.insert(name("old-wave-1"), view.links[&name("dr")].clone());
+    view.links.insert(name("qingdao-wave-1"), view.links[&name("dr")].clone());
     let found = assessed(&view, old, Survey::default());
     let waves = found
         .waves
         .iter()
         .map(|wave| format!("{} {} {}", wave.name, String::from_iter(wave.topics.clone()), wave.unused));
-    assert_eq!(Vec::from_iter(waves), ["old-wave-2 d false", "old-wave-3 abc false", "old-wave-4 e true"]);
+    assert_eq!(Vec::from_iter(waves), ["qingdao-wave-2 d false", "qingdao-wave-3 abc false", "qingdao-wave-4 e true"]);
     assert_eq!((found.size_bytes, found.copy_seconds), (180_000, Some(3_600)), "producers take half of the rate");
+}
+
+#[test]
+fn events_and_traces_of_a_bus_are_in_one_wave() {
+    let mut view = with_a_bus("qingdao");
+    view.links.clear();
+    let found = assessed(&view, survey(&[("events", 5), ("events_TRACE", 0), ("other", 9)], &[]), Survey::default());
+    let waves = Vec::from_iter(found.waves.iter().map(|wave| Vec::from_iter(&wave.topics)));
+    assert_eq!(waves, [vec!["events", "events_TRACE"], vec!["other"]]);
+}
+
+#[test]
+fn nobody_is_advised_to_delete_the_target_of_a_stream() {
+    let mut view = with_a_link();
+    view.links.clear();
+    let topics = || survey(&[("refunds", 1), ("taken", 1)], &[]);
+    let found = assessed(&view, topics(), topics());
+    let existing = found.obstacles.iter().filter(|obstacle| obstacle.kind == ObstacleKind::TopicExists);
+    let advised = existing.map(|one| (String::from_iter(one.subjects.clone()), one.advice.contains("delete")));
+    assert_eq!(Vec::from_iter(advised), [("refunds".to_owned(), false), ("taken".to_owned(), true)]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Divides topics into waves. Pure.
 //!
-//! A client has one list of name servers, so all of its groups move together, and with them all of their topics.
+//! A client has one list of name servers, so all of its groups move together, and with them all of their topics. The
+//! events and traces of a bus move together too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +10,11 @@ use causeway_api::link::{CreateLink, SelectionSettings};
 use causeway_api::migration::{AssessedTopic, Wave, WavesFile};
 use causeway_api::site::PutSite;
 use causeway_core::link::{CopyDirection, MAXIMUM_LINK_ENTRIES, Pattern};
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::{DEAD_LETTER_PREFIX, StartPosition};
 use causeway_replication::message_types::refused;
+use causeway_replication::namespace;
 use causeway_replication::topic_name::is_ordinary;
 
 use super::assess::Options;
@@ -65,8 +68,9 @@ pub(super) fn propose(view: &State, options: &Options, old: &Survey, topics: &[A
     };
     let open =
         topics.iter().filter(|topic| topic.link.is_none() && is_ordinary(&topic.name) && !is_refused(&topic.name));
-    let (unused, mut used): (Vec<_>, Vec<_>) =
-        connected(old, open).into_iter().partition(|set| set.iter().all(|topic| topic.unused));
+    let (unused, mut used): (Vec<_>, Vec<_>) = connected(old, &bus_topics(view, &options.old), open)
+        .into_iter()
+        .partition(|set| set.iter().all(|topic| topic.unused));
     used.sort_by_cached_key(|set| Load::of(set.iter().copied()).bytes);
     let room =
         if used.len() > USUAL_WAVES { used.iter().map(Vec::len).sum::<usize>().div_ceil(USUAL_WAVES) } else { 0 };
@@ -108,15 +112,28 @@ enum Vertex<'a> {
     Client(&'a str),
 }
 
-/// Sets of topics that groups and their clients connect.
-fn connected<'a>(old: &'a Survey, topics: impl Iterator<Item = &'a AssessedTopic>) -> Vec<Topics<'a>> {
+/// Topics of events and of traces, for each bus that writes at an instance.
+fn bus_topics(view: &State, at: &Name) -> Vec<[String; 2]> {
+    let all = view.catalog.all_buses().map(|bus| [view.primary_of(&bus.topic), view.primary_of(&bus.trace_topic())]);
+    let here = all.filter(|ends| ends.iter().all(|end| end.instance == *at));
+    here.map(|ends| ends.map(|end| namespace::shown(view, at.as_str(), &end.topic))).collect()
+}
+
+/// Sets of topics that buses, groups and their clients connect.
+fn connected<'a>(
+    old: &Survey,
+    of_buses: &[[String; 2]],
+    topics: impl Iterator<Item = &'a AssessedTopic>,
+) -> Vec<Topics<'a>> {
     let mut left: BTreeMap<_, _> = topics.map(|topic| (Vertex::Topic(&topic.name), topic)).collect();
     let consumed = left.iter().flat_map(|(vertex, &topic)| topic.groups.iter().map(move |group| (*vertex, group)));
     let consumers = old.clients.iter().filter(|client| client.kind != ClientKind::Producer);
     let mut edges = BTreeMap::<_, Vec<_>>::new();
-    for (vertex, group) in consumed.chain(consumers.map(|client| (Vertex::Client(&client.id), &client.group))) {
-        edges.entry(vertex).or_default().push(Vertex::Group(group));
-        edges.entry(Vertex::Group(group)).or_default().push(vertex);
+    let of_groups = consumed.chain(consumers.map(|client| (Vertex::Client(&client.id), &client.group)));
+    let of_buses = of_buses.iter().map(|[events, traces]| (Vertex::Topic(events), Vertex::Topic(traces)));
+    for (one, other) in of_groups.map(|(vertex, group)| (vertex, Vertex::Group(group))).chain(of_buses) {
+        edges.entry(one).or_default().push(other);
+        edges.entry(other).or_default().push(one);
     }
     let mut sets = Vec::new();
     while let Some((first, topic)) = left.pop_first() {
