@@ -9,7 +9,7 @@
 //!   [`offsets`] (writes offsets to the target), `failure_log`, [`drills`] (rehearse a
 //!   failover), `idle_groups` (consumers that have left and are still connected), [`stream_groups`] (groups that
 //!   show the progress of streams).
-//! - Both: `rounds` (repeats the work of each link, independently of the others), [`scope`] (its topics and brokers).
+//! - Both: `rounds` (repeats the work of each link, independently of the others), [`scope`] (its topics).
 //! - After a loss: [`refill`] (notices it, and compares topics).
 //! - Checks: [`proof`] (could applications work at the standby?) with `routes`, [`primary`], `liveness` (brokers that
 //!   answer), [`drift`] (settings that the standby lacks), [`census`] (connected clients).

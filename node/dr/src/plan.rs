@@ -10,11 +10,13 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 
-use crate::links::scope::brokers_at;
-
 /// Brokers with topics of the link at an instance that are not among those that answer.
 pub(crate) fn silent_brokers(view: &State, link: &Link, at: &Name, answering: &BTreeSet<String>) -> BTreeSet<String> {
-    brokers_at(view, link, at).into_iter().filter(|broker| !answering.contains(*broker)).map(str::to_owned).collect()
+    view.brokers_of_link(link, at)
+        .into_iter()
+        .filter(|broker| !answering.contains(*broker))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn announced(cost: FollowerCost) -> String {

@@ -18,7 +18,7 @@ use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_dr::links::client_and_masters;
 use causeway_dr::links::primary::open_transactions;
-use causeway_dr::links::scope::{brokers_at, topics_at};
+use causeway_dr::links::scope::topics_at;
 use causeway_dr::text::counted;
 use causeway_replication::rocketmq::queue_of;
 use causeway_replication::transform::passed::LoopTarget;
@@ -60,7 +60,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let open = async {
         let (client, masters) = client_and_masters(&site.context.instances, link.standby()).await?;
         let answers =
-            brokers_at(&view, link, link.standby()).into_iter().all(|broker| masters.contains(&broker.into()));
+            view.brokers_of_link(link, link.standby()).into_iter().all(|broker| masters.contains(&broker.into()));
         Ok(open_transactions(&client, &masters, &topics_at(&view, link, link.standby())).await.filter(|_| answers))
     };
     let open_transactions =

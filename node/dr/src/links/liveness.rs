@@ -17,8 +17,6 @@ use causeway_runtime::connections::{ClientPool, Purpose};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use crate::links::scope::brokers_at;
-
 /// Time within which a server must respond.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -41,7 +39,7 @@ pub(crate) async fn answering_brokers(
     let late = |_| RequestError::new(ErrorCode::Unreachable, silence(name));
     let client = timeout_at(deadline, instances.connect(name, Purpose::Lookup)).await.map_err(late)??;
     let links = view.links.values().filter(|link| [&link.primary, link.standby()].contains(&name));
-    let used = links.flat_map(|link| brokers_at(view, link, name)).collect();
+    let used = links.flat_map(|link| view.brokers_of_link(link, name)).collect();
     let listed = async {
         let masters = timeout_at(deadline, client_masters(&client, name)).await.map_err(late)??;
         Ok(answering(&client, masters.iter().map(|master| &**master).collect(), deadline).await)

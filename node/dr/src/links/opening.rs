@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use crate::links::proof::brokers::{probe_topic, refusal};
 use crate::links::routes::{Routes, Table, Tables, read_table};
-use crate::links::scope::{brokers_at, topics_at, topics_to_open};
+use crate::links::scope::{topics_at, topics_to_open};
 use crate::links::switchover_driver::{SwitchoverDriver, within_step};
 use crate::links::{CONCURRENCY, client_with_masters};
 
@@ -211,7 +211,7 @@ impl Change<'_> {
 
 fn expect_all(view: &State, link: &Link, to: &Name, changed: Changed) -> Result<(), String> {
     changed.obstacle.map_or(Ok(()), Err)?;
-    match brokers_at(view, link, to).into_iter().find(|name| !changed.masters.contains(*name)) {
+    match view.brokers_of_link(link, to).into_iter().find(|name| !changed.masters.contains(*name)) {
         Some(name) => Err(format!("broker {name} of {to} is away: its topics are opened when it is back")),
         None => Ok(()),
     }

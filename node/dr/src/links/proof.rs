@@ -20,7 +20,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use crate::links::routes::{Routes, Tables, read_table};
-use crate::links::scope::{brokers_at, topics_at};
+use crate::links::scope::topics_at;
 use crate::links::{CONCURRENCY, client_with_masters};
 
 /// Timeout of the whole proof.
@@ -92,7 +92,7 @@ async fn examine(instances: &Arc<ClientPool>, view: &State, link: &Link, at: &Na
     if let Some(why) = proof.away.values().next().filter(|_| tables.is_empty()) {
         return Err(RequestError::new(ErrorCode::Unreachable, format!("instance {at}: {why}")));
     }
-    for broker in brokers_at(view, link, at).into_iter().filter(|broker| !tables.contains_key(*broker)) {
+    for broker in view.brokers_of_link(link, at).into_iter().filter(|broker| !tables.contains_key(*broker)) {
         proof.away.entry(broker.to_owned()).or_insert_with(|| "it has no master".to_owned());
     }
     let subject = brokers::Subject { instances, client: &client, view, link, at };

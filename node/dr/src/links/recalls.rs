@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::links::rounds;
-use crate::links::scope::{all_topics_at, brokers_at};
+use crate::links::scope::all_topics_at;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
@@ -72,7 +72,7 @@ async fn round(view: Arc<State>, instances: &Arc<ClientPool>, link: LinkId, mut 
     let has_topic = &|topic: &str| topics.contains(topic);
     if cursors.listed_at.is_none_or(|at| at.elapsed() >= LISTING_INTERVAL) {
         cursors.listed_at = Some(Instant::now());
-        for broker in &brokers_at(&view, link, source) & &brokers_at(&view, link, target) {
+        for broker in &view.brokers_of_link(link, source) & &view.brokers_of_link(link, target) {
             for instance in [source, target] {
                 cursors.all.entry((instance.clone(), broker.to_owned())).or_default();
             }

@@ -1,4 +1,4 @@
-//! Topics and brokers of a link at one of its instances, by the committed state.
+//! Topics of a link at one of its instances, by the committed state.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +23,6 @@ pub fn all_topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
         view.selected_streams_from(link, link.other_instance(at)).map(|stream| stream.spec.target.topic.clone());
     let pending = view.pending_topics(link).map(|found| view.topic_at(link, &found.topic, at).topic);
     sources.chain(targets).chain(pending).filter(|topic| !topic.starts_with(DEAD_LETTER_PREFIX)).collect()
-}
-
-/// Brokers that have the link's topics at one of its instances.
-#[must_use]
-pub fn brokers_at<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet<&'a str> {
-    view.brokers_of_link(link, at)
 }
 
 /// Full names of the topics that a link opens. One that only waits to close its standby leaves those alone that another

@@ -29,7 +29,7 @@ use crate::links::draining::{Arrivals, drain, parts};
 use crate::links::fence::Fence;
 use crate::links::opening::Changed;
 use crate::links::proof::prove;
-use crate::links::scope::{brokers_at, topics_at};
+use crate::links::scope::topics_at;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -213,7 +213,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     async fn close(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
         let Changed { masters, obstacle, .. } = self.set_writable(view, link, at, false).await?;
         obstacle.map_or(Ok(()), Err)?;
-        match brokers_at(view, link, at).into_iter().find(|name| !masters.contains(*name)) {
+        match view.brokers_of_link(link, at).into_iter().find(|name| !masters.contains(*name)) {
             // It would come back with its topics open.
             Some(name) => Err(format!("broker {name} of {at} is away: its topics are closed when it is back")),
             None => Ok(()),
@@ -237,7 +237,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         }
         fence.lower((&client, &masters), &goes_on).await?;
         // Waits for these brokers, because nobody would remove their entries after the operation.
-        let away = brokers_at(view, link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
+        let away =
+            view.brokers_of_link(link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
         away.map_or(Ok(()), |name| Err(format!("broker {name} of {at} is away: it keeps users out until it is back")))
     }
 }
