@@ -61,12 +61,14 @@ pub fn shows_loss(view: &State, stream: &Stream, partition: &Partition, at: &Nam
         Fault::TargetLost { .. } => !is_source,
         _ => false,
     };
-    // A restart leaves out the messages that once passed the standby.
-    let was_restarted = partition
-        .resolved
-        .iter()
-        .any(|past| is_loss(&past.fault) && matches!(past.resolution, Resolution::Restart { .. }))
-        && view.link_of_stream(stream).is_some_and(|link| link.is_closed(at) && link.copies_both_ways());
+    // A restart leaves out the messages that once passed the standby. One from its time as the primary gave them up.
+    let link = view.link_of_stream(stream).filter(|link| link.is_closed(at));
+    let standby_since = link.and_then(|link| link.extensions.moved_at.or(link.both_ways_since));
+    let was_restarted = partition.resolved.iter().any(|past| {
+        is_loss(&past.fault)
+            && matches!(past.resolution, Resolution::Restart { .. })
+            && standby_since.is_some_and(|since| since <= past.at)
+    });
     let went_back = partition
         .overlap()
         .zip(partition.checkpoint.as_ref())
@@ -93,5 +95,36 @@ impl Expected<'_> {
         Ok(self.is_lost
             || read.bounds.maximum < self.end
             || found.zip(self.fingerprint).is_some_and(|(found, known)| found != known))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_core::ids::Timestamp;
+    use causeway_core::partition::ResolvedFault;
+    use causeway_core::topic::StartPosition;
+    use causeway_test_support::two_streams::{name, partition_at, with_a_link};
+
+    use super::*;
+
+    #[test]
+    fn a_restart_shows_a_loss_only_if_the_instance_was_the_standby_by_then() {
+        let mut partition = partition_at(7);
+        partition.resolved.push(ResolvedFault {
+            fault: Fault::SourceRolledBack { copied: 9, maximum: 7 },
+            resolution: Resolution::Restart { start: StartPosition::Latest },
+            at: Timestamp(20),
+        });
+        // Earlier releases recorded only the first move.
+        for (first_move, last_move, expected) in
+            [(30, Some(30), false), (10, Some(30), false), (10, Some(10), true), (10, None, true), (30, None, false)]
+        {
+            let mut view = with_a_link();
+            let link = view.links.get_mut(&name("dr")).unwrap();
+            (link.primary, link.both_ways_since) = (name("hohhot"), Some(Timestamp(first_move)));
+            link.extensions.moved_at = last_move.map(Timestamp);
+            let found = shows_loss(&view, &view.streams[&name("dr.refunds")], &partition, &name("qingdao"));
+            assert_eq!(found, expected, "moves at {first_move} and {last_move:?}");
+        }
     }
 }
