@@ -86,6 +86,7 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, load: Load, progress:
     course.fixture.run(&["link", "switchover", "dr", "--to", "target", "--route-seconds", "3"]);
     course.lose_masters("both masters killed after a switchover", &BOTH, Site::Target);
     // The consumers stayed at the source, and move with the offsets that the new masters have.
+    course.wait_for_commits(Site::Source);
     stays[0].stop();
     let stopped = now();
     sleep(Duration::from_secs(2));
@@ -213,6 +214,24 @@ impl<'a> Course<'a> {
         sleep(self.fixture.size.steady);
         let groups = self.fixture.run(&["link", "groups", "dr"]);
         self.part.expect(!groups.contains("somebody else"), || format!("offsets of groups stand still:\n{groups}"));
+    }
+
+    /// Waits until all groups have committed what a cluster holds now. Consumers take up to 30 s to find a new master,
+    /// and one of 5.5.0 has old offsets until then (apache/rocketmq#10284), which the link copies.
+    fn wait_for_commits(&mut self, site: Site) {
+        let wanted = self.total(site).expect("the cluster answers") * i64::from(self.fixture.size.groups);
+        let uncommitted = || {
+            let offsets = self.fixture.at(site).group_offsets_of(0).all();
+            let of_groups =
+                offsets.iter().filter(|((key, _), _)| key.starts_with("orders-") && key.contains("@group-"));
+            (wanted - of_groups.map(|(_, offset)| offset).sum::<i64>()).max(0)
+        };
+        let (began, at_first) = (Instant::now(), uncommitted());
+        while uncommitted() > 0 {
+            assert!(began.elapsed() < RECOVERY, "the consumers do not commit at the new master");
+            sleep(Duration::from_millis(300));
+        }
+        self.part.figure("backlog by the offsets of the source's new master", grouped(at_first));
     }
 
     /// Kills masters, checks the link with their successors, and brings them back.
