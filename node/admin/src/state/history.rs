@@ -239,16 +239,19 @@ mod tests {
         let seen = survey(&view, &board);
         assert_eq!(history.catch_up(&seen[0]).unwrap().eta_seconds, None, "one look shows no pace");
         gauge.set_durable(600, Some(9));
-        let limit = RestReason::BrokerLimit { broker: "broker-a".to_owned(), bytes: 3 << 20 };
-        for reason in [limit, RestReason::LiveFirst { share_percent: 50 }] {
-            gauge.rests.add(&reason, Duration::from_secs(1));
-        }
+        gauge.rests.add(&RestReason::LiveFirst { share_percent: 50 }, Duration::from_secs(1));
         history.look(&view, &board, Timestamp(3_000));
         let catch_up = history.catch_up(&survey(&view, &board)[0]).unwrap();
         assert_eq!((catch_up.percent, catch_up.remaining_messages), (Some(50.0), Some(400)));
         assert_eq!(catch_up.eta_seconds, Some(2.0), "400 messages in 2 s");
         assert_eq!(catch_up.copied_up_to, Some(Timestamp(9)));
         assert_eq!(catch_up.slowed_by.as_deref(), Some("live messages go first (share 50 %)"));
+        let limit = RestReason::BrokerLimit { broker: "broker-a".to_owned(), bytes: 3 << 20 };
+        for reason in [limit, RestReason::LiveFirst { share_percent: 50 }] {
+            gauge.rests.add(&reason, Duration::from_secs(1));
+        }
+        let slowed_by = history.catch_up(&survey(&view, &board)[0]).unwrap().slowed_by;
+        assert_eq!(slowed_by.as_deref(), Some("broker-a allows 3 MiB of history in 5 s"));
         gauge.set_source(600, 3000);
         history.look(&view, &board, Timestamp(4_000));
         assert_eq!(history.catch_up(&survey(&view, &board)[0]).unwrap().eta_seconds, None, "it grows");
