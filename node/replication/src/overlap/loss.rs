@@ -62,12 +62,14 @@ pub fn shows_loss(view: &State, stream: &Stream, partition: &Partition, at: &Nam
         _ => false,
     };
     // A restart leaves out the messages that once passed the standby. One from its time as the primary gave them up.
-    let link = view.link_of_stream(stream).filter(|link| link.is_closed(at));
-    let standby_since = link.and_then(|link| link.extensions.moved_at.or(link.both_ways_since));
+    let standby_since = || {
+        let link = view.link_of_stream(stream).filter(|link| link.is_closed(at))?;
+        link.extensions.moved_at.or(link.both_ways_since)
+    };
     let was_restarted = partition.resolved.iter().any(|past| {
         is_loss(&past.fault)
             && matches!(past.resolution, Resolution::Restart { .. })
-            && standby_since.is_some_and(|since| since <= past.at)
+            && standby_since().is_some_and(|since| since <= past.at)
     });
     let went_back = partition
         .overlap()

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::broker::properties;
+use super::broker::is_set;
 use super::{Client, body_json};
 use crate::credentials::LiveCredentials;
 use crate::error::{Class, Error};
@@ -208,10 +208,6 @@ fn one_of(value: &Value, [yes, no]: [&str; 2]) -> Option<bool> {
     let text = value.as_str()?;
     let is = |other: &str| text.eq_ignore_ascii_case(other);
     (is(yes) || is(no)).then(|| is(yes))
-}
-
-fn is_set(text: &str, name: &str) -> bool {
-    properties(text).any(|property| property == (name, "true"))
 }
 
 /// Parses a list of named elements.

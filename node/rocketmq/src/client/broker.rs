@@ -88,8 +88,13 @@ impl BrokerLimits {
 
 /// Names and values in the configuration of a broker. Apache's brokers separate them by `=`, those of rocketmq-rust by
 /// `:`.
-pub(super) fn properties(text: &str) -> impl Iterator<Item = (&str, &str)> {
+fn properties(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.lines().filter_map(|line| line.split_once(['=', ':'])).map(|(name, value)| (name.trim(), value.trim()))
+}
+
+/// True if the configuration of a broker switches a setting on.
+pub(super) fn is_set(text: &str, name: &str) -> bool {
+    properties(text).any(|property| property == (name, "true"))
 }
 
 /// Value of a name in the configuration of a broker; `None` if it is missing or empty.

@@ -7,7 +7,7 @@
 
 use serde_json::Value;
 
-use super::broker::{if_supported, value_of};
+use super::broker::{if_supported, is_set, value_of};
 use super::{Client, body_json};
 use crate::error::Error;
 use crate::wire::code::request;
@@ -38,7 +38,7 @@ impl ColdReadLimit {
     /// `None` if the broker has no limit.
     fn from_properties(text: &str) -> Option<Self> {
         let number = |name: &str| value_of(text, name).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX);
-        let is_on = value_of(text, "coldDataFlowControlEnable").is_some_and(|value| value == "true");
+        let is_on = is_set(text, "coldDataFlowControlEnable");
         is_on.then(|| Self { group: number("cgColdReadThreshold"), all: number("globalColdReadThreshold"), read: 0 })
     }
 

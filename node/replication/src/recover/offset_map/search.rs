@@ -10,7 +10,8 @@ use crate::ports::Queue;
 use crate::recover::tail::{CopyFinder, OwnCopy};
 use crate::request_error::RequestError;
 
-/// Maximum number of reads per search, besides those of jumps. If nobody else writes to the queue, bisection needs fewer.
+/// Maximum number of reads per search, besides those of jumps. If nobody else writes to the queue, bisection needs
+/// fewer.
 const MOST_READS: u32 = 128;
 
 /// Number of records without a copy after which a search tries to jump over the rest.
