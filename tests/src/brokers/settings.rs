@@ -147,7 +147,8 @@ impl ClusterSettings {
     }
 
     pub(super) fn has_timers(&self) -> bool {
-        self.timers || self.proxied
+        // A master that returns to an acting one does not start without the checkpoint of its timers.
+        self.timers || self.proxied || self.shape == Some(Shape::ActingMaster)
     }
 
     /// Adds a line to every `broker.conf`.
