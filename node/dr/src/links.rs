@@ -28,7 +28,7 @@ pub mod fence;
 mod group_creation;
 pub mod groups;
 mod idle_groups;
-pub(crate) mod liveness;
+pub mod liveness;
 pub(crate) mod offset_policy;
 pub mod offset_sync;
 pub mod offset_translator;

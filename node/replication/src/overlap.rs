@@ -72,6 +72,16 @@ pub fn pair<'a>(view: &'a State, link: &Link, stream: &'a Stream) -> Option<Vec<
     (pair.len() == link.copy_directions().len() && pair.iter().all(is_known)).then_some(pair)
 }
 
+/// The queues that [`compare`] reads.
+#[must_use]
+pub fn compared_queues<'a>(view: &State, pair: &[&'a Stream]) -> BTreeSet<(&'a Endpoint, QueueId)> {
+    BTreeSet::from_iter(pair.iter().flat_map(|stream| {
+        open_partitions(view, stream).flat_map(|(id, partition)| {
+            [(&stream.spec.source, partition.source(id).queue_id()), (&stream.spec.target, partition.target.clone())]
+        })
+    }))
+}
+
 /// Reads both topics of a [`pair`].
 ///
 /// # Errors
@@ -82,12 +92,7 @@ pub async fn compare<T: Topics>(
     link: &Link,
     pair: &[&Stream],
 ) -> Result<Vec<ComparedStream>, RequestError> {
-    let queues = BTreeSet::from_iter(pair.iter().flat_map(|stream| {
-        open_partitions(view, stream).flat_map(|(id, partition)| {
-            [(&stream.spec.source, partition.source(id).queue_id()), (&stream.spec.target, partition.target.clone())]
-        })
-    }));
-    let scans = queues
+    let scans = compared_queues(view, pair)
         .into_iter()
         .map(async |(topic, id)| Scan::open(topic.instance == link.primary, topics.open(topic, &id).await?, id).await);
     let keeps_bodies = pair.iter().all(|stream| stream.spec.rules.transform == TransformRules::default());

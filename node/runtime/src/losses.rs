@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use causeway_core::command::Command;
 use causeway_core::delayed::is_delay_topic;
@@ -15,7 +16,9 @@ use causeway_replication::overlap::loss::{Expected, expected};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{TargetQueue, queue_of};
 use causeway_rocketmq::{Client, TopicSettings};
+use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
+use tokio::time::{Instant, sleep};
 
 use crate::connections::{ClientPool, Purpose};
 use crate::proposer::Proposer;
@@ -23,12 +26,18 @@ use crate::proposer::Proposer;
 /// Number of queues that are read concurrently.
 const CONCURRENCY: usize = 32;
 
+/// Timeout and poll interval of [`wait_for_dispatch`].
+const DISPATCH_TIMEOUT: Duration = Duration::from_secs(5);
+const DISPATCH_POLL: Duration = Duration::from_millis(200);
+
 #[derive(Debug, Default)]
 pub struct Losses {
     /// Streams that rely on lost messages, with their topics at the instance.
     pub streams: BTreeMap<StreamId, String>,
     /// Number of queues of each topic that a broker no longer has, by broker and topic.
     missing: BTreeMap<(String, String), u32>,
+    /// Brokers with a queue that lacks messages.
+    brokers: BTreeSet<String>,
     /// True if a queue has lost messages, or a broker all topics. Single topics may be deleted on purpose.
     pub is_of_store: bool,
 }
@@ -40,20 +49,27 @@ enum Finding {
 }
 
 impl Losses {
-    /// Reads one message of each queue that these streams have used at an instance.
+    /// Reads one message of each queue that these streams have used at an instance. Missing messages count as lost
+    /// only if they are still missing when their broker has dispatched its log.
     ///
     /// # Errors
-    /// [`RequestError`] if a master does not answer.
+    /// [`RequestError`] if a master does not answer, or is still dispatching.
     pub async fn find(
         instances: &Arc<ClientPool>,
         view: &State,
         streams: &[&Stream],
         at: &Name,
     ) -> Result<Self, RequestError> {
-        Self::among(instances, streams.iter().flat_map(|stream| expected(view, stream, at)).collect(), at).await
+        let queues = || Vec::from_iter(streams.iter().flat_map(|stream| expected(view, stream, at)));
+        let suspected = Self::among(instances, queues(), at).await?;
+        if suspected.brokers.is_empty() {
+            return Ok(suspected);
+        }
+        try_join_all(suspected.brokers.iter().map(|broker| wait_for_dispatch(instances, at, broker))).await?;
+        Self::among(instances, queues(), at).await
     }
 
-    /// Like [`Self::find`], for any queues.
+    /// Finds the queues that lack messages now, as a consumer would see them.
     ///
     /// # Errors
     /// [`RequestError`] if a master does not answer.
@@ -74,7 +90,7 @@ impl Losses {
                     with_topics.insert(&queue.broker);
                     continue;
                 }
-                Finding::Messages => losses.is_of_store = true,
+                Finding::Messages => _ = losses.brokers.insert(queue.broker.clone()),
                 Finding::Topic => {
                     let count = losses.missing.entry((queue.broker.clone(), topic.topic.clone())).or_default();
                     *count = queue.queue.saturating_add(1).max(*count);
@@ -82,7 +98,8 @@ impl Losses {
             }
             losses.streams.insert(*stream, topic.topic.clone());
         }
-        losses.is_of_store |= losses.missing.keys().any(|(broker, _)| !with_topics.contains(broker));
+        losses.is_of_store =
+            !losses.brokers.is_empty() || losses.missing.keys().any(|(broker, _)| !with_topics.contains(broker));
         Ok(losses)
     }
 
@@ -109,7 +126,8 @@ impl Losses {
             let settings = TopicSettings { read_queues: *queues, write_queues: *queues, ..like };
             client.create_topic_on(broker, topic, &settings).await.map_err(failed)?;
         }
-        tracing::warn!(instance = %at, "an instance has lost messages, and is filled again");
+        let (streams, first_topic) = (self.streams.len(), self.streams.values().next());
+        tracing::warn!(instance = %at, streams, first_topic, "an instance has lost messages, and is filled again");
         let loss = RecoveryCommand::NoteLoss { instance: at.clone(), streams: self.streams.keys().copied().collect() };
         let committed = proposer.propose(Command::Recovery(loss)).await;
         committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()))
@@ -126,6 +144,28 @@ impl Losses {
             format!("{at} has lost messages of topic {topic}, and has to be filled again"),
         ))
     }
+}
+
+/// Waits until a broker has put what it stores now into its queues, if it reports that. After a crash, one in controller
+/// mode serves requests first (`CommitLog.recoverAbnormally` stops at the confirmed offset).
+///
+/// # Errors
+/// [`RequestError`] if its master does not answer, or takes too long.
+pub async fn wait_for_dispatch(instances: &Arc<ClientPool>, at: &Name, broker: &str) -> Result<(), RequestError> {
+    let client = instances.connect(at, Purpose::Lookup).await?;
+    let mut first = None;
+    while let Some(now) = client.dispatched(broker).await? {
+        let (stored, began) = *first.get_or_insert((now.stored, Instant::now()));
+        if now.shown >= stored {
+            break;
+        }
+        if began.elapsed() >= DISPATCH_TIMEOUT {
+            let why = format!("broker {broker} of {at} has stored messages that cannot be read yet");
+            return Err(RequestError::new(ErrorCode::Busy, why));
+        }
+        sleep(DISPATCH_POLL).await;
+    }
+    Ok(())
 }
 
 fn closed(queues: u32) -> TopicSettings {

@@ -8,53 +8,8 @@ use causeway_rocketmq::stub::Fault;
 use causeway_rocketmq::wire::code::{request, response};
 use causeway_tests::estate::{Estate, StubBroker, topic};
 use causeway_tests::link::{LINK, wait};
-use causeway_tests::members::succeeded;
-use causeway_tests::scenario::node::{Node, NodeSettings};
-use tempfile::TempDir;
 
-const CREATE: &str = "link create dr --from source --to target";
-
-struct Pair {
-    node: Node,
-    source: StubBroker,
-    target: StubBroker,
-    _folder: TempDir,
-}
-
-impl Pair {
-    fn start() -> Self {
-        let (source, target, folder) = (StubBroker::start(), StubBroker::start(), tempfile::tempdir().unwrap());
-        // Verification has a budget of its own, which a small link does not use up.
-        let node = Node::start(folder.path(), &NodeSettings::default().key("verification.messages_per_second", 0));
-        node.register("source", &source.access());
-        node.register("target", &target.access());
-        Self { node, source, target, _folder: folder }
-    }
-
-    /// Links topics with so many queues each, and waits for their messages and the offsets of their groups.
-    fn linked(size: (u64, u64)) -> (Self, Estate) {
-        let pair = Self::start();
-        let estate = Estate::create(&pair.source.stub.address(), size, 16);
-        pair.run(CREATE);
-        estate.wait_copied(&pair.target.stub.address(), 0);
-        estate.wait_consumed(&pair.target.stub.address(), 0);
-        (pair, estate)
-    }
-
-    fn run(&self, line: &str) -> String {
-        succeeded(&self.node.command(&Vec::from_iter(line.split(' '))))
-    }
-
-    /// Requests to both brokers by code, after those that `before` has.
-    fn requests_since(&self, before: &BTreeMap<i32, u64>) -> BTreeMap<i32, u64> {
-        let mut all = BTreeMap::new();
-        for (code, count) in self.source.stub.all_requests().into_iter().chain(self.target.stub.all_requests()) {
-            *all.entry(code).or_default() += count;
-        }
-        before.iter().for_each(|(code, count)| *all.entry(*code).or_default() -= count);
-        all
-    }
-}
+use crate::stub_pair::{CREATE, Pair};
 
 #[test]
 fn ten_thousand_queues_of_one_broker_are_copied_by_one_node() {

@@ -13,5 +13,7 @@ mod openapi;
 mod packages;
 mod private_networks;
 mod push_back;
+mod refill;
 mod spoiled_standby;
+mod stub_pair;
 mod traces;

@@ -4,6 +4,8 @@
 //! contain messages that were produced there and never copied, mixed with copies that arrived from the other instance
 //! after the recovery.
 
+use std::time::Duration;
+
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
@@ -17,6 +19,7 @@ use causeway_core::provenance::{PROPERTY, Provenance};
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_dr::links::client_and_masters;
+use causeway_dr::links::liveness::answering_brokers;
 use causeway_dr::links::primary::open_transactions;
 use causeway_dr::links::scope::topics_at;
 use causeway_dr::text::counted;
@@ -25,6 +28,7 @@ use causeway_replication::transform::passed::LoopTarget;
 use causeway_rocketmq::Client;
 use causeway_rocketmq::wire::record::Record;
 use futures::StreamExt as _;
+use tokio::time::{sleep, timeout};
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
@@ -43,6 +47,10 @@ const MOST_OF_A_QUEUE: usize = 10_000;
 /// Number of queues read concurrently.
 const CONCURRENCY: usize = 8;
 
+/// Timeout and poll interval of [`wait_for_comparison`].
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(30);
+const COMPARISON_POLL: Duration = Duration::from_millis(200);
+
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let divergence = "/v1/links/{name:[^/:]+}/divergence";
     config
@@ -52,6 +60,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 }
 
 async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
+    wait_for_comparison(&site.context, &who, &path).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
@@ -79,6 +88,7 @@ async fn copy_all(site: Data<AppState>, who: Identity, request: HttpRequest, pat
 /// Skips or copies the waiting messages, and resumes the streams after them.
 async fn decide(site: &AppState, who: &Identity, request: &HttpRequest, name: &str, drops: bool) -> Answer {
     let ChangeQuery { dry_run } = read_query(request)?;
+    wait_for_comparison(&site.context, who, name).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, name)?;
     let _permit = site.probe_permit()?;
@@ -104,6 +114,26 @@ async fn decide(site: &AppState, who: &Identity, request: &HttpRequest, name: &s
         tracing::info!(%link, messages, left_out = drops, "it is decided what becomes of messages of a lost instance");
     }
     Ok(json(&ChangePlan { dry_run, effects: vec![first, then] }))
+}
+
+/// A standby that returns without its last messages is compared just when operators and their scripts ask about it.
+async fn wait_for_comparison(context: &AdminContext, who: &Identity, name: &str) -> Result<(), Error> {
+    let view = who.view(context.cluster.view());
+    let link = find(&view, name)?;
+    let is_comparing = |view: &State| {
+        view.link_by_id(link.id)
+            .is_some_and(|link| link.undecided && link.desired == DesiredState::Running && view.is_comparing(link))
+    };
+    if is_comparing(&view) && answering_brokers(&context.instances, &view, link.standby()).await.is_ok() {
+        let compared = async {
+            while is_comparing(&context.cluster.view()) {
+                sleep(COMPARISON_POLL).await;
+            }
+        };
+        // `look` refuses a comparison that goes on.
+        let _timed_out = timeout(COMPARISON_TIMEOUT, compared).await;
+    }
+    Ok(())
 }
 
 fn copies_on(link: &Link, dry_run: bool) -> String {

@@ -30,7 +30,7 @@ pub(crate) fn is_silence(failure: &RequestError) -> bool {
 }
 
 /// Asks the brokers that the name servers list, and those that links use. Fails if none responds.
-pub(crate) async fn answering_brokers(
+pub async fn answering_brokers(
     instances: &Arc<ClientPool>,
     view: &State,
     name: &Name,

@@ -17,12 +17,12 @@ use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, SlaveReads, Stream};
 use causeway_core::topic::{Endpoint, QueueId};
 use causeway_replication::overlap::loss::shows_loss;
-use causeway_replication::overlap::{Topics, compare, feeders, open_partitions, pair};
+use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
 use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, queue_of};
 use causeway_runtime::connections::{ClientPool, Purpose};
-use causeway_runtime::losses::Losses;
+use causeway_runtime::losses::{Losses, wait_for_dispatch};
 use causeway_runtime::proposer::Proposer;
 use causeway_runtime::supervisor::recognition::recognise;
 use futures::StreamExt as _;
@@ -223,6 +223,11 @@ impl<P: Proposer + Sync> Refilling<P> {
                 caught_up => caught_up?,
             }
         }
+        // Messages that are stored and not readable would be copied again.
+        let brokers = BTreeSet::from_iter(
+            compared_queues(&view, &pair).into_iter().map(|(topic, queue)| (&topic.instance, queue.broker)),
+        );
+        try_join_all(brokers.iter().map(|(at, broker)| wait_for_dispatch(&self.instances, at, broker))).await?;
         let _turn = readers.acquire().await;
         Ok(Some(RecoveryCommand::Compared { streams: compare(self, &view, link, &pair).await? }))
     }

@@ -66,6 +66,8 @@ struct Topic {
 struct Log {
     first: i64,
     records: Vec<Bytes>,
+    /// Stored after `records`, and not readable yet.
+    undispatched: Vec<Bytes>,
 }
 
 impl Log {
@@ -144,6 +146,19 @@ impl Store {
         }
     }
 
+    /// Hides the last records of a queue and all later ones, like a broker that rebuilds its queues after a crash.
+    pub fn undo_dispatch(&mut self, topic: &str, queue: usize, count: usize) {
+        if let Some(log) = self.log_mut(topic, queue) {
+            log.undispatched.splice(..0, log.records.drain(log.records.len().saturating_sub(count)..));
+        }
+    }
+
+    /// Makes all records readable.
+    pub fn dispatch(&mut self) {
+        let logs = self.topics.values_mut().flat_map(|topic| &mut topic.queues);
+        logs.for_each(|log| log.records.append(&mut log.undispatched));
+    }
+
     /// Removes the first records of a queue, as retention does.
     pub fn expire(&mut self, topic: &str, queue: usize, count: usize) {
         if let Some(log) = self.log_mut(topic, queue) {
@@ -201,7 +216,9 @@ impl Store {
             request::DELETE_TOPIC_IN_NAMESRV => self.forget(asked),
             request::GET_TOPIC_CONFIG => self.settings(asked),
             request::GET_BROKER_RUNTIME_INFO => {
-                let mut table = json!({"dispatchBehindBytes": "0", "brokerVersionDesc": "V5_3_3"});
+                let logs = self.topics.values().flat_map(|topic| &topic.queues);
+                let behind: usize = logs.flat_map(|log| &log.undispatched).map(Bytes::len).sum();
+                let mut table = json!({"dispatchBehindBytes": behind.to_string(), "brokerVersionDesc": "V5_3_3"});
                 if let (Some(clock), Some(table)) = (self.clock, table.as_object_mut()) {
                     table.insert("bootTimestamp".to_owned(), json!(clock.to_string()));
                     table.insert("runtime".to_owned(), json!("[ 0 days, 0 hours, 0 minutes, 0 seconds ]"));
@@ -334,7 +351,7 @@ impl Store {
         let record = Record {
             queue_id: u32::try_from(queue).ok()?,
             flag: message.flag,
-            queue_offset: log.end(),
+            queue_offset: log.end().checked_add(i64::try_from(log.undispatched.len()).ok()?)?,
             physical_offset: physical,
             sys_flag: message.sys_flag,
             born_timestamp: message.born_timestamp,
@@ -351,7 +368,8 @@ impl Store {
         let mut encoded = BytesMut::new();
         encode_record(&record, &mut encoded).ok()?;
         let size = i64::try_from(encoded.len()).ok()?;
-        log.records.push(encoded.freeze());
+        let records = if log.undispatched.is_empty() { &mut log.records } else { &mut log.undispatched };
+        records.push(encoded.freeze());
         self.physical = physical.saturating_add(size);
         Some(record.queue_offset)
     }
