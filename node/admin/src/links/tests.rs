@@ -1,6 +1,8 @@
 use actix_web::http::Method;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
+use causeway_core::link::RecoveryCommand;
+use causeway_core::operation::OperationKind;
 use causeway_core::run_state::RunState;
 use causeway_core::topic::Endpoint;
 use causeway_dr::links::board::Findings;
@@ -153,6 +155,44 @@ async fn streams_of_a_link_stop_and_go_on_with_it_and_belong_to_it() {
     assert_eq!((&answers[3].2["state"], &answers[4].2["desired"]), (&json!("paused"), &json!("paused")));
     assert_eq!(answers[5].2["figures"]["streams"], 1);
     assert_eq!((&answers[7].2["link"], &answers[7].2["desired"]), (&Value::Null, &json!("running")));
+}
+
+fn comparing() -> Fixture {
+    let fixture = Fixture::with_a_link();
+    let stream = fixture.cluster.view_now().streams[&name("dr.refunds")].id;
+    fixture.cluster.apply(Command::Recovery(RecoveryCommand::Compare { stream }));
+    fixture
+}
+
+#[actix_web::test]
+async fn streams_are_not_kept_before_their_topics_are_compared() {
+    let fixture = comparing();
+    let delete = || Ask(Method::DELETE, "/v1/links/dr?keep_streams=true", None, &[]);
+    assert_eq!(run(&fixture, vec![delete()]).await[0].2["error"]["code"], "CWY-0125");
+
+    fixture.cluster.alter(|state| state.links.get_mut(&name("dr")).unwrap().spec.topics.include.clear());
+    let effects = &run(&fixture, vec![delete()]).await[0].2["effects"];
+    assert_eq!(
+        effects[3],
+        "these streams cannot be kept, because their topics were excluded before a comparison: dr.refunds"
+    );
+    assert!(!fixture.cluster.view_now().streams.contains_key(&name("dr.refunds")));
+}
+
+#[actix_web::test]
+async fn nothing_is_decided_about_a_lost_instance_that_cannot_be_compared() {
+    let fixture = comparing();
+    fixture.cluster.apply(Command::BeginOperation {
+        link: name("dr"),
+        kind: OperationKind::Failover,
+        to: name("hohhot"),
+        route_seconds: 0,
+        lost_seconds: None,
+        fenced: [].into(),
+    });
+    let answers = run(&fixture, vec![Ask(Method::POST, "/v1/links/dr/divergence:drop", None, &[])]).await;
+    assert_eq!(answers[0].2["error"]["code"], "CWY-0305");
+    assert!(fixture.cluster.view_now().links[&name("dr")].undecided);
 }
 
 #[actix_web::test]
