@@ -1,6 +1,6 @@
 //! Numbers as people read them: grouped, in the unit that fits. What is not known says so. Paths as a shell reads them.
 
-use std::path::Path;
+use std::ffi::OsStr;
 use std::time::Duration;
 
 use crate::ids::Timestamp;
@@ -121,10 +121,10 @@ pub fn bar(percent: f64, cells: u32) -> String {
     (1..=cells).map(|cell| if f64::from(cell) <= filled { '█' } else { '░' }).collect()
 }
 
-/// A path as it is typed in a shell: in quotes where a shell would take it apart.
+/// A path, name or id as it is typed in a shell: in quotes where a shell would take it apart.
 #[must_use]
-pub fn word(path: &Path) -> String {
-    let text = path.display().to_string();
+pub fn word(text: &(impl AsRef<OsStr> + ?Sized)) -> String {
+    let text = text.as_ref().display().to_string();
     let plain = |letter: char| letter.is_alphanumeric() || "/._-+:@%".contains(letter);
     if !text.is_empty() && text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
@@ -187,7 +187,7 @@ mod tests {
             ("a;b", "'a;b'"),
             ("it's", "'it'\\''s'"),
         ] {
-            assert_eq!(word(Path::new(path)), typed);
+            assert_eq!(word(path), typed);
         }
     }
 }

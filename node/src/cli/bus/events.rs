@@ -8,7 +8,7 @@ use causeway_api::bus_event::{DeliveryState, EventView, PutEventsAnswer};
 use causeway_bus::cloud_event::{MAXIMUM_REQUEST_BYTES, quoted};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::file_text::decode;
-use causeway_core::format::{counted, seconds, time};
+use causeway_core::format::{counted, seconds, time, word};
 use causeway_texts::literal;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ pub(super) fn put(session: &mut Session, arguments: PutArguments) -> Result<Exit
         Some(_) => format!("bus {name} has stored {}", counted(u64::try_from(stored).unwrap_or(0), "event")),
         None => {
             answer.as_object_mut().into_iter().for_each(|answer| drop(answer.insert("id".to_owned(), json!(id))));
-            let (shown, typed) = (literal(&id), super::text::word(&id));
+            let (shown, typed) = (literal(&id), word(&id));
             format!("event {shown} is stored\n  follow it with: causeway bus trace {name} {typed}")
         }
     };

@@ -1,7 +1,7 @@
 //! Shows the objects of buses, and the state of targets and sources, to people.
 
 use causeway_api::bus::{ObjectView, PutBus, ReaderStatus};
-use causeway_core::format::{ago, counted, grouped, or_unknown, time};
+use causeway_core::format::{ago, counted, grouped, or_unknown, time, word};
 use causeway_core::run_state::RunState;
 use causeway_replication::clock;
 use causeway_texts::literal;
@@ -31,12 +31,6 @@ fn state(reader: &ReaderStatus) -> Cell {
         RunState::Faulted => Cell::toned("stopped", Tone::Bad),
         _ => Cell::toned("starting", Tone::Busy),
     }
-}
-
-/// A name or id as one word of a command that people copy.
-pub(super) fn word(text: &str) -> String {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:".contains(&byte));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
