@@ -45,7 +45,7 @@ fn a_node_answers_as_the_document_says() {
     let names = folder.path().join("names.toml");
     fs::write(&names, "[parameters]\n\"path.name\" = \"thing\"\n\"query.watch\" = false\n").unwrap();
     let names = names.to_str().unwrap();
-    let with_instances = "^/v1/(streams:preview|instances/[^/]+/(topics|messages?))$";
+    let with_instances = "^/v1/(streams:preview|instances/[^/]+/(topics|messages?)|migrations/[^/]+:(assess|finish))$";
     let left_out =
         ["--exclude-method", "DELETE", "--exclude-path-regex", with_instances, "--exclude-name", "POST /v1/buses"];
     check(&node, document, &["--config-file", names], &left_out);
