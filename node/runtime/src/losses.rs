@@ -146,8 +146,8 @@ impl Losses {
     }
 }
 
-/// Waits until a broker has put what it stores now into its queues, if it reports that. After a crash, one in controller
-/// mode serves requests first (`CommitLog.recoverAbnormally` stops at the confirmed offset).
+/// Waits until a broker has put what it stores now into its queues, if it reports that. After a crash, one in
+/// controller mode serves requests first (`CommitLog.recoverAbnormally` stops at the confirmed offset).
 ///
 /// # Errors
 /// [`RequestError`] if its master does not answer, or takes too long.
