@@ -4,15 +4,13 @@
 //! the node has a majority, it moves the lines to the audit trail, which ends the order.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use causeway_core::audit::{Change, Request};
 use causeway_core::command::{AUDITED_SINCE, Command};
-use causeway_core::time_text;
-use causeway_replication::clock;
 use causeway_runtime::proposer::Proposer;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -29,7 +27,13 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts or stops the order.
+#[cfg(feature = "cli")]
 pub(crate) fn order(directory: &Path, is_start: bool) -> io::Result<()> {
+    use std::io::Write as _;
+
+    use causeway_core::time_text;
+    use causeway_replication::clock;
+
     let user = ["SUDO_USER", "USER"].into_iter().find_map(|name| std::env::var(name).ok()).unwrap_or_default();
     let user: String = user.chars().filter(char::is_ascii_graphic).take(64).collect();
     let line = format!("{} {} {user}\n", if is_start { START } else { "stop" }, time_text::time(clock::now()));

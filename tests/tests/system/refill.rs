@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use causeway_tests::estate::{Estate, topic};
-use causeway_tests::link::{LINK, wait};
+use causeway_tests::link::{LINK, READINESS, wait};
 
 use crate::stub_pair::Pair;
 
@@ -44,7 +44,7 @@ fn a_comparison_waits_for_undispatched_copies() {
     let (pair, mut estate) = linked();
     pair.target.stub.store().undo_dispatch(&topic(0), 0, 2);
     pair.run("link refill dr");
-    wait(&pair.node, "/v1/links/dr/readiness", "the reason", |readiness| {
+    wait(&pair.node, READINESS, "the reason", |readiness| {
         readiness.to_string().contains("broker stub of target has stored messages that cannot be read yet")
     });
     pair.target.stub.store().dispatch();
