@@ -2,7 +2,7 @@
 
 /// Latest version of the command set. A node that reads a later one from the log stops: skipping an unknown command
 /// would make its state diverge.
-pub const CURRENT_VERSION: u16 = 7;
+pub const CURRENT_VERSION: u16 = 8;
 
 /// Latest version that has frozen forms.
 pub(crate) const LAST_FROZEN_VERSION: u16 = 6;
