@@ -14,11 +14,11 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
-use crate::links::groups::{Comparison, Ends, GroupLook, Scope, discount_backlogs, look};
-use crate::links::offset_sync::keeps_groups;
-use crate::links::offset_translator::OffsetTranslator;
-use crate::links::pops::Pops;
-use crate::links::stream_groups::StreamGroups;
+use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, discount_backlogs, look};
+use crate::offsets::pops::Pops;
+use crate::offsets::stream_groups::StreamGroups;
+use crate::offsets::sync::keeps_groups;
+use crate::offsets::translator::OffsetTranslator;
 use crate::text::{counted, named};
 
 /// Timeout of requests to the instances.
@@ -205,7 +205,7 @@ mod tests {
     use causeway_core::topic::QueueId;
 
     use super::*;
-    use crate::links::groups::{TargetOffsets, TopicQueue};
+    use crate::offsets::groups::{TargetOffsets, TopicQueue};
     use causeway_test_support::two_streams::{name, with_a_link};
 
     #[test]

@@ -11,16 +11,22 @@
 
 pub mod clients;
 pub mod context;
+pub mod delayed;
 pub mod failover_rule;
 pub mod group_list;
 pub mod links;
 pub mod migration;
 pub mod monitor;
+pub mod moves;
+pub mod observe;
+pub mod offsets;
 pub mod plan;
 pub mod readiness;
+pub mod settings;
 pub mod settings_sync;
 #[cfg(test)]
 mod simulation;
 pub mod sites;
 pub mod summary;
 pub mod text;
+pub mod topics;

@@ -32,16 +32,16 @@ use causeway_runtime::status::survey::StreamSurvey;
 use self::objective::Loss;
 use crate::clients::{Clients, name_servers};
 use crate::context::{Asker, Context};
+use crate::delayed::backlog;
+use crate::delayed::backlog::Waiting;
 use crate::group_list::groups;
-use crate::links::delayed::backlog;
-use crate::links::delayed::backlog::Waiting;
-use crate::links::drift::own_groups::keep_own_groups;
-use crate::links::drift::{self, Difference, Scope};
-use crate::links::offset_sync::keeps_groups;
-use crate::links::primary::{self, Primary};
-use crate::links::proof::{Proof, prove};
+use crate::observe::proof::{Proof, prove};
+use crate::offsets::sync::keeps_groups;
+use crate::settings::own_groups::keep_own_groups;
+use crate::settings::{self, Difference, Scope};
 use crate::summary::{findings, surveys};
 use crate::text::{counted, named};
+use crate::topics::primary::{self, Primary};
 
 /// Maximum age of the last rehearsal, in days.
 const REHEARSED_DAYS: i64 = 180;
@@ -120,7 +120,8 @@ pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessm
 
 /// Settings that differ, as far as the user may know of them.
 async fn differences(context: &Context, asker: Asker<'_>, link: &Link) -> Result<Vec<Difference>, RequestError> {
-    let (ends, mut found) = drift::look(&context.instances, asker.whole, link, Scope::Settings, &context.links).await?;
+    let (ends, mut found) =
+        settings::look(&context.instances, asker.whole, link, Scope::Settings, &context.links).await?;
     if !asker.sees_everything {
         keep_own_groups(&ends, asker.view, link, &mut found).await?;
     }

@@ -19,9 +19,9 @@ use tokio::time::{Instant, sleep};
 
 use self::alignment::Compared;
 use crate::context::{Committer, Context};
-use crate::links::drift::align::in_use;
-use crate::links::drift::clear_text::exposed;
-use crate::links::drift::{Scope, look};
+use crate::settings::align::in_use;
+use crate::settings::clear_text::exposed;
+use crate::settings::{Scope, look};
 
 /// Pause between two searches for links that are due.
 const TICK: Duration = Duration::from_secs(5);

@@ -8,10 +8,12 @@ use causeway_cluster::Group;
 use causeway_cluster::liveness::LeaseTerms;
 use causeway_cluster::transport::Tls;
 use causeway_dr::context::Context;
-use causeway_dr::links::{bus_topics, delayed, drift, offset_sync, recalls, refill, switchover_driver, topic_sync};
+use causeway_dr::links::bus_topics;
 use causeway_dr::monitor::results::LinkMonitor;
+use causeway_dr::moves::driver;
 use causeway_dr::sites::stage_timer;
-use causeway_dr::{failover_rule, monitor, settings_sync};
+use causeway_dr::topics::{self, refill};
+use causeway_dr::{delayed, failover_rule, monitor, offsets, settings, settings_sync};
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
 use causeway_runtime::secrets::SecretStore;
@@ -105,7 +107,7 @@ impl Background {
         });
         if self.config.verification.messages_per_second > 0 {
             self.keep(table::VERIFICATION, |on| {
-                verification::keep(verification::Keeping {
+                verification::keep(verification::OffsetSync {
                     view: on.cluster.watch(),
                     me: on.config.node.id,
                     lease: on.lease,
@@ -119,7 +121,7 @@ impl Background {
 
     fn start_on_links(&self) {
         self.keep(table::GROUP_OFFSETS, |on| {
-            offset_sync::keep(offset_sync::Keeping {
+            offsets::sync::keep(offsets::sync::OffsetSync {
                 proposer: on.cluster,
                 me: on.config.node.id,
                 lease: on.lease,
@@ -129,7 +131,7 @@ impl Background {
             })
         });
         self.keep(table::SWITCHOVER_DRIVER, |on| {
-            switchover_driver::conduct(switchover_driver::SwitchoverDriver {
+            driver::conduct(driver::SwitchoverDriver {
                 proposer: on.cluster,
                 me: on.config.node.id,
                 lease: on.lease,
@@ -157,14 +159,14 @@ impl Background {
         self.keep(table::SETTINGS_SYNC, |on| {
             settings_sync::keep_syncing(on.dr, Automation { cluster: Arc::new(on.cluster), user: settings_sync::USER })
         });
-        self.keep(table::RECALLS, |on| recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
+        self.keep(table::RECALLS, |on| delayed::recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
-        self.keep(table::DRIFT_WATCH, |on| on_own_thread(|| drift::watch(on.cluster, on.instances, on.dr.links)));
+        self.keep(table::DRIFT_WATCH, |on| on_own_thread(|| settings::watch(on.cluster, on.instances, on.dr.links)));
         self.keep(table::FINISHED_RETRIES, |on| {
             delayed::finished::keep(on.cluster.watch(), on.config.node.id, on.instances)
         });
         self.keep(table::BUS_TOPICS, |on| bus_topics::keep_open(on.cluster.watch(), on.lease, on.instances));
-        self.keep(table::TOPIC_SYNC, |on| topic_sync::keep(on.cluster, on.instances, on.dr.links));
+        self.keep(table::TOPIC_SYNC, |on| topics::sync::keep(on.cluster, on.instances, on.dr.links));
     }
 
     pub(super) fn keep<F: Future<Output = ()> + 'static>(&self, task: Restarted, make: impl Fn(Self) -> F + 'static) {

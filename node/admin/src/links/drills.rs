@@ -16,7 +16,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
-use causeway_dr::links::drills::{Grounds, Progress, drill_of, instance_of};
+use causeway_dr::offsets::drills::{Grounds, Progress, drill_of, instance_of};
 use causeway_dr::text::counted;
 use causeway_replication::clock;
 use causeway_replication::topic_name::check_group;

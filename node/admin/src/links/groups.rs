@@ -7,9 +7,9 @@ use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_dr::group_list::{expect_kept, groups, looks};
-use causeway_dr::links::groups::{Comparison, TargetOffsets, TopicQueue};
-use causeway_dr::links::offsets::{Proof, moving_groups, write_offsets};
-use causeway_dr::links::written_offsets::Changes;
+use causeway_dr::offsets::groups::{Comparison, TargetOffsets, TopicQueue};
+use causeway_dr::offsets::write::{Proof, moving_groups, write_offsets};
+use causeway_dr::offsets::written::Changes;
 use causeway_dr::text::counted;
 use causeway_replication::request_error::{RequestError, code_of};
 

@@ -1,7 +1,7 @@
 //! `/v1/links/NAME:switchover`, `:failover`, `:abort`: changes the instance of a link that accepts producers.
 //!
 //! A request only commits the operation. A node that copies messages carries it out
-//! ([`causeway_dr::links::switchover_driver`]).
+//! ([`causeway_dr::moves::driver`]).
 
 use std::collections::BTreeSet;
 

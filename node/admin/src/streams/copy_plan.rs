@@ -14,7 +14,7 @@ use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
-use causeway_dr::links::topics::is_of_brokers;
+use causeway_dr::topics::is_of_brokers;
 use causeway_replication::queue_mapping::{partition_count, queues_wanted};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;

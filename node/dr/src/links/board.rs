@@ -8,8 +8,8 @@ use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
 use crate::links::census::Censuses;
-use crate::links::drift::traffic::Traffic;
-use crate::links::drift::{Scope, Setting};
+use crate::settings::traffic::Traffic;
+use crate::settings::{Scope, Setting};
 
 /// Result for the topics of one link.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -80,7 +80,7 @@ pub async fn open(instances: &Arc<ClientPool>, view: &State, goes_on: &(dyn Fn()
 }
 
 /// Waits for a while until the last events that buses wrote at the old primary are copied.
-pub(super) async fn wait_for_last_events(instances: &Arc<ClientPool>, view: watch::Receiver<Arc<State>>, link: &Link) {
+pub(crate) async fn wait_for_last_events(instances: &Arc<ClientPool>, view: watch::Receiver<Arc<State>>, link: &Link) {
     let state = Arc::clone(&view.borrow());
     let moved =
         state.catalog.all_buses().filter_map(|bus| Some((state.counterpart(link, &bus.topic)?, bus.topic.clone())));

@@ -64,7 +64,7 @@ impl Censuses {
     }
 
     /// Drops deleted instances.
-    pub(super) fn keep_current(&self, view: &State) {
+    pub(crate) fn keep_current(&self, view: &State) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|name, _| view.instances.contains_key(name));
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// Starts a round for each of the links at every tick, unless its previous round is still running. Each round gets the
 /// state that the previous one returned. Slots are given in order, so that links that hang cannot keep others out.
-pub(super) async fn repeat<S: Default, F: Future<Output = S>>(
+pub(crate) async fn repeat<S: Default, F: Future<Output = S>>(
     pause: Duration,
     concurrency: usize,
     links: impl Fn() -> BTreeSet<LinkId>,

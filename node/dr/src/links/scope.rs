@@ -27,7 +27,7 @@ pub fn all_topics_at(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
 
 /// Full names of the topics that a link opens. One that only waits to close its standby leaves those alone that another
 /// link has closed, or is moving.
-pub(super) fn topics_to_open(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
+pub(crate) fn topics_to_open(view: &State, link: &Link, at: &Name) -> BTreeSet<String> {
     let mut topics = all_topics_at(view, link, at);
     topics.retain(|topic| {
         let end = Endpoint { instance: at.clone(), topic: topic.clone() };

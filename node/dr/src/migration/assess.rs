@@ -16,7 +16,7 @@ use super::progress::Progress;
 use super::survey::{Group, Reader, Survey, Topic, is_plain, length};
 use super::{obstacles, waves};
 use crate::context::Context;
-use crate::links::drift::clear_text::is_exposed;
+use crate::settings::clear_text::is_exposed;
 
 const HOUR_MS: i64 = 3_600_000;
 

@@ -22,8 +22,8 @@ use super::copies::{self, Copies};
 use super::progress::Progress;
 use super::survey::{Reader, Survey, is_plain};
 use crate::context::Context;
-use crate::links::draining::is_delivery;
 use crate::links::scope::all_topics_at;
+use crate::moves::draining::is_delivery;
 
 /// Time for streams to reach the ends of their queues, in a full check and before a deletion.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use causeway_rocketmq::{Capability, Release};
 
 use super::assess::Facts;
 use super::survey::{POPS_PREFIX, Survey, Topic, is_plain};
-use crate::links::drift::brokers::{ACCESS, differences};
+use crate::settings::brokers::{ACCESS, differences};
 
 /// Subjects by what is said of them, so that a thousand topics make one obstacle.
 #[derive(Default)]

@@ -17,8 +17,8 @@ use causeway_runtime::group_names::is_reserved;
 
 use super::progress::Progress;
 use crate::context::Context;
-use crate::links::drift::brokers;
-use crate::links::topics::is_of_brokers;
+use crate::settings::brokers;
+use crate::topics::is_of_brokers;
 
 const CHECK_INTERVAL: &str = "transactionCheckInterval";
 

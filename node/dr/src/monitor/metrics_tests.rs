@@ -10,7 +10,7 @@ use causeway_runtime::telemetry::exposition::Page;
 use causeway_test_support::two_streams::{NOW, name, with_a_link};
 
 use super::*;
-use crate::links::drift::Scope;
+use crate::settings::Scope;
 
 /// Result of a check that found one warning.
 pub(crate) fn measured(link: &Link, began: Instant) -> Measurement {

@@ -21,7 +21,7 @@ use super::{announced, silent_brokers};
 use crate::clients::name_servers;
 use crate::context::{Asker, Committer, Context};
 use crate::links::liveness::{REQUEST_TIMEOUT, answering_brokers};
-use crate::links::proof::{Proof, prove};
+use crate::observe::proof::{Proof, prove};
 use crate::readiness::applications::{ROUTE_INTERVAL, noticed_within};
 use crate::readiness::buses;
 use crate::readiness::other_links;

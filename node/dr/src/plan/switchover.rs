@@ -17,16 +17,16 @@ use causeway_runtime::status::survey::StreamSurvey;
 use super::{announced, silent_brokers};
 use crate::context::{Asker, Context};
 use crate::links::bus_topics;
-use crate::links::draining::{lacking_stream_back, unready};
 use crate::links::fence::Fence;
 use crate::links::liveness::answering_brokers;
-use crate::links::primary::Primary;
 use crate::links::scope::topics_at;
+use crate::moves::draining::{lacking_stream_back, unready};
 use crate::readiness::applications::ROUTE_INTERVAL;
 use crate::readiness::other_links;
 use crate::readiness::{Assessment, assess, buses};
 use crate::summary::surveys;
 use crate::text::{counted, joined, named};
+use crate::topics::primary::Primary;
 
 /// Maximum number of topics that a dry run names as delays.
 const MAXIMUM_DELAYS: usize = 20;

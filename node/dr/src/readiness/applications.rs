@@ -11,8 +11,8 @@ use causeway_core::state::State;
 use super::majority::undecidable_without;
 use super::warned;
 use crate::clients::Clients;
-use crate::links::primary::Primary;
 use crate::text::counted;
+use crate::topics::primary::Primary;
 
 /// Interval at which clients ask for routes and send heartbeats by default, in seconds.
 pub(crate) const ROUTE_INTERVAL: u64 = 30;

@@ -7,10 +7,10 @@ use causeway_replication::request_error::RequestError;
 
 use super::{check, is_or_are, warned};
 use crate::links::board::Findings;
-use crate::links::drift::Difference;
-use crate::links::primary::Primary;
-use crate::links::proof::Proof;
+use crate::observe::proof::Proof;
+use crate::settings::Difference;
 use crate::text::{counted, named};
+use crate::topics::primary::Primary;
 
 /// Maximum number of findings that a check spells out.
 const MOST_FINDINGS: usize = 8;

@@ -9,8 +9,8 @@ use causeway_replication::gauge::PartitionFigures;
 use causeway_runtime::status::survey::StreamSurvey;
 use causeway_runtime::telemetry::rates::{lag_messages, worst_rpo_seconds};
 
-use crate::links::primary::Primary;
 use crate::summary::is_comparing;
+use crate::topics::primary::Primary;
 
 /// Data that the loss of the primary would cost now. Each figure is none if it is unknown for some queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]

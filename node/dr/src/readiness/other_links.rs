@@ -5,8 +5,8 @@ use causeway_core::link::{Direction, Link};
 use causeway_core::operation::OperationKind;
 
 use crate::context::Asker;
-use crate::links::primary::Primary;
 use crate::text::named;
+use crate::topics::primary::Primary;
 
 /// None if the link shares no topic.
 pub(super) fn check(asker: Asker<'_>, link: &Link, primary: Option<&Primary>) -> Option<Check> {

@@ -13,9 +13,9 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 use crate::context::{Committer, Context};
-use crate::links::drift::align::{Left, set_writable, write};
-use crate::links::drift::{Difference, DriftReport, Remedy, Scope, look_with};
-use crate::links::groups::Ends;
+use crate::offsets::groups::Ends;
+use crate::settings::align::{Left, set_writable, write};
+use crate::settings::{Difference, DriftReport, Remedy, Scope, look_with};
 
 /// Time within which changes are started. The rest is reported and can be requested again.
 const TIME_LIMIT: Duration = Duration::from_secs(30);

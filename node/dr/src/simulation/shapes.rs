@@ -116,7 +116,7 @@ impl World {
             name: name(&format!("link-{}", self.replica.index)),
             source,
             target,
-            ..crate::links::topics::tests::link()
+            ..crate::topics::tests::link()
         };
         self.operate("create", Command::put_link(spec.clone(), None));
         let link = &self.replica.state.links[&spec.name];

@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 use super::servers::{BROKERS, Fault, Instance, NAME_SERVERS, TOPICS};
 use crate::links::liveness::answering_brokers;
-use crate::links::switchover_driver::{SwitchoverDriver, conduct};
+use crate::moves::driver::{SwitchoverDriver, conduct};
 
 /// Seconds with faults and new moves, and further seconds in which the last move has to end.
 const STORMY: u64 = 120;

@@ -11,7 +11,7 @@ use causeway_api::link::GroupList;
 use causeway_api::site::{SiteLink, SiteView};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
-use causeway_dr::links::drills::drill_of;
+use causeway_dr::offsets::drills::drill_of;
 use serde_json::{Value, json};
 
 use super::read;

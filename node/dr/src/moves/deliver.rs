@@ -1,0 +1,306 @@
+//! Delivers the delayed messages that a lost instance had not delivered to the instance that takes over.
+//!
+//! Safe to repeat: messages that are already there are skipped. Any that could not be delivered arrive when the lost
+//! instance is back and delivers them.
+
+use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::time::Duration;
+
+use causeway_core::delayed::{DELAY_TOPICS, delivered_topic, finished_topic, storage_topic};
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::Timestamp;
+use causeway_core::link::Link;
+use causeway_core::operation::Operation;
+use causeway_core::state::State;
+use causeway_replication::ports::Queue as _;
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::{TargetQueue, queue_of};
+use causeway_rocketmq::wire::record::Record;
+use causeway_rocketmq::{Client, Error, Queue};
+use causeway_runtime::connections::Purpose;
+use causeway_runtime::connections::delivered_log::{prepare, write_down};
+use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+use tokio::time::Instant;
+
+use crate::delayed::destination::{Fate, Recipient};
+use crate::delayed::finished::{CERTAINLY_DELIVERED, Finished};
+use crate::delayed::stored::Kept;
+use crate::links::CONCURRENCY;
+use crate::moves::driver::SwitchoverDriver;
+
+/// Number of records per read.
+const PULL: u32 = 32;
+
+/// Time after which an attempt at the step stops delivering and reports its progress.
+const SHIFT: Duration = Duration::from_secs(20);
+
+/// Number of empty replies for existing offsets after which these are skipped.
+const SILENCES: u32 = 10;
+
+/// Progress of the step.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    /// Start of the step.
+    step: Timestamp,
+    passes: VecDeque<Pass>,
+    /// Messages due before this time need no check.
+    delivered_before: i64,
+    /// Unique keys of cancelled messages, and of finished ones.
+    done: HashSet<String>,
+    finished: Finished,
+    given: u64,
+    present: u64,
+    impossible: u64,
+}
+
+/// Reads a queue of stored messages from its first offset to the end it had when the step began.
+#[derive(Debug)]
+struct Pass {
+    queue: Queue,
+    next: i64,
+    end: i64,
+    /// True if it only collects cancellations or finished retries. These may be stored after all other messages.
+    is_first: bool,
+    silences: u32,
+}
+
+impl<P: Proposer + Sync> SwitchoverDriver<P> {
+    /// Succeeds once every stored message that can be delivered is at the instance. Returns the progress as an error
+    /// until then.
+    pub(crate) async fn give(
+        &self,
+        view: &State,
+        (link, operation): (&Link, &Operation),
+        memory: &mut Option<Delivery>,
+    ) -> Result<(), String> {
+        let (from, to) = (link.other_instance(&operation.to), &operation.to);
+        let client = self.instances.connect(to, Purpose::LinkTarget).await.map_err(|error| error.to_string())?;
+        let reported = |failure: RequestError| format!("{to}: {}", failure.why);
+        let recipient = Recipient::new(view, (link, operation), client, self.lease.clone()).await.map_err(reported)?;
+        if memory.as_ref().is_none_or(|known| known.step != operation.since) {
+            prepare(recipient.client(), &delivered_topic(recipient.lost))
+                .await
+                .map_err(|error| reported(RequestError::at(to, &error)))?;
+            *memory = Some(Delivery::begin(view, (link, operation), &recipient).await.map_err(reported)?);
+        }
+        let Some(giving) = memory else { return Ok(()) };
+        let began = Instant::now();
+        while !giving.passes.is_empty() {
+            if !self.is_current(link) {
+                return Err("another node goes on with it".to_owned());
+            }
+            if let Err(failure) = giving.go_on(&recipient).await {
+                giving.postpone();
+                return Err(reported(failure));
+            }
+            if began.elapsed() > SHIFT {
+                return Err(giving.progress());
+            }
+        }
+        let Delivery { given, present, impossible, .. } = *giving;
+        tracing::info!(link = %link.spec.name, %from, %to, given, present, impossible, "delayed messages were given");
+        Ok(())
+    }
+}
+
+impl Delivery {
+    async fn begin(
+        view: &State,
+        (link, operation): (&Link, &Operation),
+        recipient: &Recipient<'_>,
+    ) -> Result<Self, RequestError> {
+        let client = recipient.client();
+        let (mut first, mut second) = (VecDeque::new(), VecDeque::new());
+        let lost = link.other_instance(&operation.to);
+        let with_timers = storage_topic(&link.spec.name, DELAY_TOPICS[1]);
+        for stream in view.streams_from(&link.spec.name, lost).filter(|stream| stream.keeps_delayed()) {
+            for (_, partition) in view.partitions_of(stream.id) {
+                let queue = queue_of(&stream.spec.target.topic, &partition.target);
+                let target = TargetQueue { client: client.clone(), queue: queue.clone() };
+                let bounds = target.bounds().await?;
+                let pass = |is_first| Pass {
+                    queue: queue.clone(),
+                    next: bounds.minimum,
+                    end: bounds.maximum,
+                    is_first,
+                    silences: 0,
+                };
+                if stream.spec.target.topic == with_timers {
+                    first.push_back(pass(true));
+                }
+                second.push_back(pass(false));
+            }
+        }
+        let lost_ms = operation.lost_seconds.and_then(|seconds| i64::try_from(seconds).ok()?.checked_mul(1_000));
+        let at_loss = match lost_ms {
+            Some(lost) => operation.began.0.saturating_sub(lost),
+            None => last_kept(recipient, &second).await?,
+        };
+        let delivered_before = at_loss.saturating_sub(CERTAINLY_DELIVERED);
+        for pass in second.iter_mut().filter(|pass| *pass.queue.topic != *with_timers) {
+            // Queue 0 holds level 1, also in the target's topic.
+            let level = usize::try_from(pass.queue.id).unwrap_or(usize::MAX).saturating_add(1);
+            let from = delivered_before.saturating_sub(recipient.wait_ms(level));
+            let stored_from = from.saturating_add(recipient.clock_ahead(&pass.queue.broker));
+            let start = client
+                .offset_at(&pass.queue, stored_from.max(0))
+                .await
+                .map_err(|error| RequestError::at(&operation.to, &error))?;
+            pass.next = pass.next.max(start.min(pass.end));
+        }
+        first.extend(finished_passes(recipient, delivered_before).await?);
+        first.append(&mut second);
+        let (step, passes, done) = (operation.since, first, HashSet::new());
+        Ok(Self {
+            step,
+            passes,
+            delivered_before,
+            done,
+            finished: Finished::default(),
+            given: 0,
+            present: 0,
+            impossible: 0,
+        })
+    }
+
+    /// Progress text for display.
+    fn progress(&self) -> String {
+        let left: i64 = self.passes.iter().map(|pass| pass.end.saturating_sub(pass.next).max(0)).sum();
+        format!("{} delayed messages were given, and {left} are still to be looked at", self.given)
+    }
+
+    /// Moves on to the next queue, so that a failing one does not delay the others.
+    fn postpone(&mut self) {
+        let is_first = self.passes.front().is_some_and(|pass| pass.is_first);
+        let alike = self.passes.iter().take_while(|pass| pass.is_first == is_first).count();
+        if let Some(passes) = self.passes.make_contiguous().get_mut(..alike).filter(|passes| !passes.is_empty()) {
+            passes.rotate_left(1);
+        }
+    }
+
+    /// Reads once, and delivers those messages.
+    async fn go_on(&mut self, recipient: &Recipient<'_>) -> Result<(), RequestError> {
+        let Some(pass) = self.passes.front_mut() else { return Ok(()) };
+        let (mut records, next) = pass.read(recipient.client()).await?;
+        let (is_first, end) = (pass.is_first, pass.end);
+        if *pass.queue.topic == *finished_topic(recipient.lost) {
+            records.iter().for_each(|record| self.finished.add(&record.body));
+        } else if is_first {
+            self.done.extend(records.iter().filter_map(|record| Kept::of(record)?.takes_back));
+        } else {
+            let ahead = recipient.clock_ahead(&pass.queue.broker);
+            records.retain(|record| !self.finished.holds(record, ahead));
+            self.give(&records, recipient).await?;
+        }
+        if let Some(pass) = self.passes.front_mut() {
+            pass.next = next;
+        }
+        if next >= end {
+            self.passes.pop_front();
+        }
+        Ok(())
+    }
+
+    async fn give(&mut self, records: &[Record], recipient: &Recipient<'_>) -> Result<(), RequestError> {
+        let mut due = BTreeMap::new();
+        for record in records {
+            let Some((kept, provenance)) = Kept::read(record, &recipient.keepers) else { continue };
+            // Brokers periodically rewrite messages with a long delay.
+            let key = kept.key();
+            if kept.takes_back.is_none() && !self.done.contains(&key) {
+                due.insert(key, (kept, provenance, record));
+            }
+        }
+        let delivered_before = self.delivered_before;
+        let fates = futures::stream::iter(due).map(|(key, (kept, provenance, record))| async move {
+            (key, recipient.give(&kept, provenance, record, delivered_before).await)
+        });
+        let fates: Vec<_> = fates.buffer_unordered(CONCURRENCY).collect().await;
+        let (mut failed, mut written) = (None, BTreeMap::<String, Vec<(String, String)>>::new());
+        for (key, fate) in fates {
+            let count = match fate {
+                Ok(Fate::Given { write_down, is_new }) => {
+                    if let Some((broker, line)) = write_down {
+                        written.entry(broker).or_default().push((key.clone(), line));
+                    }
+                    self.done.insert(key);
+                    if is_new { &mut self.given } else { &mut self.present }
+                }
+                // Not marked as done, because a later retry of the same message may still be waiting.
+                Ok(Fate::Needless) => &mut self.present,
+                Ok(Fate::Impossible(why)) => {
+                    tracing::error!(unique_key = key, %why, "a delayed message cannot be given: it is left to the lost instance");
+                    &mut self.impossible
+                }
+                Err(failure) => {
+                    failed = Some(failure);
+                    continue;
+                }
+            };
+            *count = count.saturating_add(1);
+        }
+        for (broker, given) in written {
+            let (keys, lines): (Vec<String>, Vec<String>) = given.into_iter().unzip();
+            if let Err(failure) =
+                write_down(recipient.client(), &broker, &delivered_topic(recipient.lost), &lines).await
+            {
+                // The next attempt finds them delivered, and logs them then.
+                keys.iter().for_each(|key| _ = self.done.remove(key));
+                failed = Some(failure);
+            }
+        }
+        failed.map_or(Ok(()), Err)
+    }
+}
+
+/// Passes over the log of finished retries, from a time on.
+async fn finished_passes(recipient: &Recipient<'_>, from: i64) -> Result<Vec<Pass>, RequestError> {
+    let (client, mut passes) = (recipient.client(), Vec::new());
+    let route = match client.refresh_route(&finished_topic(recipient.lost)).await {
+        Err(Error::TopicMissing { .. }) => return Ok(passes),
+        route => route?,
+    };
+    for queue in route.readable_queues() {
+        let next = client.offset_at(&queue, from.saturating_add(recipient.clock_ahead(&queue.broker)).max(0)).await?;
+        let end = client.maximum_offset(&queue).await?;
+        passes.push(Pass { queue, next, end, is_first: true, silences: 0 });
+    }
+    Ok(passes)
+}
+
+/// Time at which the last message was stored, in ms since 1970. The lost instance was still running then.
+async fn last_kept(recipient: &Recipient<'_>, passes: &VecDeque<Pass>) -> Result<i64, RequestError> {
+    let mut last = 0;
+    for pass in passes.iter().filter(|pass| pass.next < pass.end) {
+        let queue = TargetQueue { client: recipient.client().clone(), queue: pass.queue.clone() };
+        let read = queue.read(pass.end.saturating_sub(1), 1, Duration::ZERO).await?;
+        let ahead = recipient.clock_ahead(&pass.queue.broker);
+        last = read.records.iter().map(|record| record.store_timestamp.saturating_sub(ahead)).fold(last, i64::max);
+    }
+    Ok(last)
+}
+
+impl Pass {
+    /// Reads the next records. Also returns the offset after them.
+    async fn read(&mut self, client: &Client) -> Result<(Vec<Record>, i64), RequestError> {
+        let queue = TargetQueue { client: client.clone(), queue: self.queue.clone() };
+        let read = queue.read(self.next, PULL, Duration::ZERO).await?;
+        let mut records = read.records;
+        records.retain(|record| record.queue_offset < self.end);
+        let behind = records.last().map(|last| last.queue_offset.saturating_add(1));
+        let found = records.first().map_or(self.end, |first| first.queue_offset);
+        if found > self.next.max(read.bounds.minimum) {
+            let (topic, next) = (&self.queue.topic, self.next);
+            // Busy brokers send the same reply.
+            self.silences = self.silences.saturating_add(1);
+            if self.silences < SILENCES {
+                let why = format!("topic {topic} does not give the messages from offset {next} to before {found}");
+                return Err(RequestError::new(ErrorCode::Busy, why));
+            }
+            tracing::error!(%topic, from = next, to = found, "kept messages cannot be read: they are left to the lost instance");
+        }
+        self.silences = 0;
+        Ok((records, behind.unwrap_or(self.end)))
+    }
+}

@@ -1,0 +1,284 @@
+//! Drives switchovers and failovers of links, step by step.
+//!
+//! A single node drives an operation: the owner of the first partition that is copied to the instance which producers
+//! move to. All actions are idempotent, so a node that takes over repeats the current step, and a late action of a
+//! finished step changes nothing. The steps are in `causeway_core::operation`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::command::Command;
+use causeway_core::ids::{LinkId, NodeId, Timestamp};
+use causeway_core::link::Link;
+use causeway_core::name::Name;
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, OperationKind, OperationStep};
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_replication::lease::Lease;
+use causeway_runtime::connections::ClientPool;
+use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use crate::links::client_with_masters;
+use crate::links::fence::Fence;
+use crate::links::scope::topics_at;
+use crate::moves::deliver::Delivery;
+use crate::moves::draining::{Arrivals, drain, parts};
+use crate::moves::opening::Changed;
+use crate::observe::proof::prove;
+
+/// Time between two checks.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Timeout of one attempt at a link's step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Added for each topic. An attempt reads all routes and ends, and would never finish for a large link in a far region.
+const TOPIC_TIMEOUT: Duration = Duration::from_millis(30);
+
+/// Dependencies of [`conduct`].
+pub struct SwitchoverDriver<P> {
+    /// Commits steps.
+    pub proposer: P,
+    /// This node.
+    pub me: NodeId,
+    pub lease: Lease,
+    pub instances: Arc<ClientPool>,
+}
+
+/// State of a link's operation, kept between attempts.
+#[derive(Debug, Default)]
+struct OperationState {
+    arrivals: Option<Arrivals>,
+    giving: Option<Delivery>,
+    /// Start of the operation whose new primary this node has seen wholly open.
+    opened: Option<Timestamp>,
+}
+
+/// Drives operations until the node stops. An unreachable instance delays its own links only.
+pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
+    let mut memories: BTreeMap<LinkId, OperationState> = BTreeMap::new();
+    let (mut busy, mut steps) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            Some((link, memory)) = steps.next() => {
+                let link: Link = link;
+                busy.remove(&link.id);
+                memories.insert(link.id, memory);
+                // Nobody can send between two steps, so the next one begins at once.
+                if is_step_over(&driver.proposer.view(), &link) {
+                    ticks.reset_immediately();
+                }
+            }
+            _ = ticks.tick() => {
+                let view = driver.proposer.view();
+                memories.retain(|id, _| view.link_by_id(*id).is_some_and(|link| link.operation.is_some()));
+                let is_mine = |link: &&Link| conducts(&view, link, driver.me) && !busy.contains(&link.id);
+                let mine: Vec<Link> = view.links.values().filter(is_mine).cloned().collect();
+                for link in mine.into_iter().filter(|_| driver.lease.is_valid_now()) {
+                    busy.insert(link.id);
+                    let (memory, driver, view) = (memories.remove(&link.id), &driver, Arc::clone(&view));
+                    let memory = memory.unwrap_or_default();
+                    steps.push(async move {
+                        let memory = driver.go_on(&view, &link, memory).await;
+                        (link, memory)
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// Current step of a link's operation, and its start.
+fn step_of(link: &Link) -> Option<(OperationStep, Timestamp)> {
+    link.operation.as_ref().map(|operation| (operation.step, operation.since))
+}
+
+fn is_step_over(view: &State, link: &Link) -> bool {
+    view.link_by_id(link.id).and_then(step_of) != step_of(link)
+}
+
+/// Gives up a check when its step is over, so that an abort or a failover need not wait for it. Not for changes of
+/// topics or users: a broker could execute an abandoned one after those of the next step.
+pub(super) async fn within_step<T>(
+    mut view: watch::Receiver<Arc<State>>,
+    link: &Link,
+    check: impl Future<Output = T>,
+) -> Result<T, String> {
+    tokio::select! {
+        biased;
+        _ = view.wait_for(|view| is_step_over(view, link)) => Err("another node goes on with it".to_owned()),
+        checked = check => Ok(checked),
+    }
+}
+
+/// True if a node drives a link's operation. All do while its new streams have no partitions.
+fn conducts(view: &State, link: &Link, node: NodeId) -> bool {
+    conductor(view, link)
+        .map_or(link.operation.is_some() && link.extensions.reset_at.is_some(), |conductor| conductor == node)
+}
+
+/// Node that drives a link's operation; `None` if there is no operation.
+fn conductor(view: &State, link: &Link) -> Option<NodeId> {
+    let to = &link.operation.as_ref()?.to;
+    let streams: Vec<&Stream> = view.streams_of_link(&link.spec.name).collect();
+    let towards = |stream: &&&Stream| stream.spec.target.instance == *to;
+    let owner = |stream: &&Stream| view.partitions_of(stream.id).find_map(|(_, partition)| partition.owner);
+    streams.iter().filter(towards).find_map(owner).or_else(|| streams.iter().find_map(owner))
+}
+
+impl<P: Proposer + Sync> SwitchoverDriver<P> {
+    /// Attempts the current step. Reports when it is done, or when the reason for waiting changes.
+    async fn go_on(&self, view: &State, link: &Link, mut memory: OperationState) -> OperationState {
+        let Some(operation) = &link.operation else { return memory };
+        let from = link.other_instance(&operation.to);
+        let step = async {
+            match operation.step {
+                OperationStep::Closing if operation.kind == OperationKind::Switchover => {
+                    // Time may have passed since the plan, as for a later stage of a site.
+                    parts(view, link, from)?;
+                    self.expect_proven(view, link, &operation.to).await?;
+                    self.close(view, link, from).await
+                }
+                OperationStep::Closing => {
+                    let opened = self.open_returned(view, link, operation, &mut memory.opened);
+                    let (opened, closed) = tokio::join!(opened, self.close(view, link, from));
+                    opened.and(closed)
+                }
+                OperationStep::Opening => {
+                    self.open(view, link, operation, &mut memory.opened).await?;
+                    if operation.kind == OperationKind::Switchover {
+                        let copied = crate::links::bus_topics::wait_for_last_events(
+                            &self.instances,
+                            self.proposer.watch(),
+                            link,
+                        );
+                        within_step(self.proposer.watch(), link, copied).await?;
+                    }
+                    Ok(())
+                }
+                OperationStep::Fencing => {
+                    self.close(view, link, from).await?;
+                    self.set_fence(view, link, from, true).await
+                }
+                OperationStep::Draining => {
+                    // Repeated, because a broker that was offline has to be closed as well.
+                    self.close(view, link, from).await?;
+                    self.set_fence(view, link, from, true).await?;
+                    let drained = drain(&self.instances, view, link, operation, from, &mut memory.arrivals);
+                    within_step(self.proposer.watch(), link, drained).await??;
+                    // The next step cannot be aborted.
+                    self.expect_proven(view, link, &operation.to).await
+                }
+                OperationStep::Delivering => {
+                    // Turns away producers that stayed at the lost instance as soon as it is back.
+                    let closed = self.close(view, link, from);
+                    tokio::join!(self.give(view, (link, operation), &mut memory.giving), closed).0
+                }
+            }
+        };
+        let late = || Err(format!("{from} or {} answers too slowly", operation.to));
+        let topics = u32::try_from(view.streams_from(&link.spec.name, from).count()).unwrap_or(u32::MAX);
+        let limit = STEP_TIMEOUT.saturating_add(TOPIC_TIMEOUT.saturating_mul(topics));
+        let waits_for = timeout(limit, step).await.unwrap_or_else(|_| late()).err();
+        let waits_for: Option<String> = waits_for.map(|why| why.chars().take(MAXIMUM_WAIT_TEXT).collect());
+        if is_step_over(&self.proposer.view(), link) || (waits_for.is_some() && waits_for == operation.waits_for) {
+            return memory;
+        }
+        let (name, kind, at) = (&link.spec.name, operation.kind, operation.step);
+        match &waits_for {
+            Some(why) => tracing::warn!(link = %name, %kind, step = ?at, %why, "an operation of a link waits"),
+            None => tracing::info!(link = %name, %kind, step = ?at, "a step of an operation of a link is done"),
+        }
+        let report = Command::ReportStep { link: link.id, step: at, since: operation.since, waits_for };
+        if let Err(error) = self.proposer.propose(report).await {
+            tracing::warn!(link = %name, %kind, %error, "a step of an operation of a link could not be committed");
+        }
+        memory
+    }
+
+    /// True if the step that an attempt started with is still the current one, and this node still drives it.
+    pub(super) fn is_current(&self, link: &Link) -> bool {
+        let now = self.proposer.view();
+        let current = now.links.get(&link.spec.name).filter(|current| current.id == link.id);
+        self.lease.is_valid_now()
+            && current.is_some_and(|current| step_of(current) == step_of(link) && conducts(&now, current, self.me))
+    }
+
+    /// Succeeds once no broker and no name server offers the link's topics to producers.
+    async fn close(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
+        let Changed { masters, obstacle, .. } = self.set_writable(view, link, at, false).await?;
+        obstacle.map_or(Ok(()), Err)?;
+        match view.brokers_of_link(link, at).into_iter().find(|name| !masters.contains(*name)) {
+            // It would come back with its topics open.
+            Some(name) => Err(format!("broker {name} of {at} is away: its topics are closed when it is back")),
+            None => Ok(()),
+        }
+    }
+
+    /// Succeeds if applications could work at an instance.
+    async fn expect_proven(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
+        let proof = within_step(self.proposer.watch(), link, prove(&self.instances, view, link, at)).await?;
+        let proof = proof.map_err(|failure| failure.why)?;
+        proof.obstacles().into_iter().next().map_or(Ok(()), |why| Err(format!("{at} could not take over: {why}")))
+    }
+
+    /// Blocks or unblocks users through access control, if the link has a fence for the instance.
+    pub(super) async fn set_fence(&self, view: &State, link: &Link, at: &Name, stands: bool) -> Result<(), String> {
+        let Some(users) = link.fences.get(at) else { return Ok(()) };
+        let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
+        let (fence, goes_on) = (Fence { link: &link.spec.name, instance: at, users }, || self.is_current(link));
+        if stands {
+            return fence.raise((&client, &masters), &topics_at(view, link, at), &goes_on).await;
+        }
+        fence.lower((&client, &masters), &goes_on).await?;
+        // Waits for these brokers, because nobody would remove their entries after the operation.
+        let away =
+            view.brokers_of_link(link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
+        away.map_or(Ok(()), |name| Err(format!("broker {name} of {at} is away: it keeps users out until it is back")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::replica::{Replica, name};
+    use causeway_test_support::two_streams::with_a_link;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_outlasts_other_changes_and_ends_with_its_step() {
+        let mut replica = Replica::default();
+        (replica.state, replica.index) = (with_a_link(), 100);
+        let mut fail_over = || {
+            let (link, kind) = (name("dr"), OperationKind::Failover);
+            let to = replica.state.links[&link].standby().clone();
+            replica.apply(Command::BeginOperation {
+                link,
+                kind,
+                to,
+                route_seconds: 0,
+                lost_seconds: None,
+                fenced: BTreeSet::new(),
+            });
+            Arc::new(replica.state.clone())
+        };
+        let (view, began) = (watch::Sender::new(Arc::new(with_a_link())), Instant::now());
+        let link = view.borrow().links[&name("dr")].clone();
+        let changes = async {
+            view.send_modify(|_| {});
+            sleep(INTERVAL).await;
+            view.send_replace(fail_over());
+        };
+        let (checked, ()) = tokio::join!(within_step(view.subscribe(), &link, sleep(STEP_TIMEOUT)), changes);
+        assert_eq!((checked.is_err(), began.elapsed()), (true, INTERVAL));
+    }
+}

@@ -1,0 +1,218 @@
+//! Opens and closes the topics of a link at one of its instances. The routes at the name servers decide when that is
+//! done.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::command::Command;
+use causeway_core::ids::Timestamp;
+use causeway_core::link::Link;
+use causeway_core::name::Name;
+use causeway_core::operation::{Operation, OperationKind};
+use causeway_core::state::State;
+use causeway_rocketmq::Client;
+use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+use futures::future::join_all;
+use tokio::time::sleep;
+
+use crate::links::routes::{Routes, Table, Tables, read_table};
+use crate::links::scope::{topics_at, topics_to_open};
+use crate::links::{CONCURRENCY, client_with_masters};
+use crate::moves::driver::{SwitchoverDriver, within_step};
+use crate::observe::proof::brokers::{probe_topic, refusal};
+
+/// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
+const MAXIMUM_CHECKS: usize = 4;
+
+/// Number of topics that a broker changes in one request.
+const BATCH: usize = 2_500;
+
+/// Interval at which a long change shows how far it is.
+const PROGRESS: Duration = Duration::from_secs(3);
+
+/// State of an instance after its topics were opened or closed.
+#[derive(Debug)]
+pub(super) struct Changed {
+    /// Masters that have the wanted permission for all of their topics.
+    pub(super) masters: BTreeSet<Arc<str>>,
+    /// Reason why a producer may still find something else.
+    pub(super) obstacle: Option<String>,
+    /// True if some name server leads producers to some broker that stores their messages.
+    is_usable: bool,
+}
+
+impl<P: Proposer + Sync> SwitchoverDriver<P> {
+    /// Opens the topics. A switchover waits for every broker and name server. A failover reports what is missing, tries
+    /// once more, and leaves the rest to [`Self::open_returned`].
+    pub(super) async fn open(
+        &self,
+        view: &State,
+        link: &Link,
+        operation: &Operation,
+        opened: &mut Option<Timestamp>,
+    ) -> Result<(), String> {
+        let changed = self.set_writable(view, link, &operation.to, true).await?;
+        self.set_fence(view, link, &operation.to, false).await?;
+        let is_enough = operation.kind == OperationKind::Failover
+            && changed.is_usable
+            && (changed.obstacle.is_none() || operation.is_held_up());
+        let whole = expect_all(view, link, &operation.to, changed);
+        *opened = whole.is_ok().then_some(operation.began);
+        if is_enough { Ok(()) } else { whole }
+    }
+
+    /// Opens what a failover could not open at its beginning.
+    pub(super) async fn open_returned(
+        &self,
+        view: &State,
+        link: &Link,
+        operation: &Operation,
+        opened: &mut Option<Timestamp>,
+    ) -> Result<(), String> {
+        if *opened != Some(operation.began) {
+            expect_all(view, link, &operation.to, self.set_writable(view, link, &operation.to, true).await?)?;
+            *opened = Some(operation.began);
+        }
+        Ok(())
+    }
+
+    /// Commits the number of topics that are left whenever it has fallen.
+    async fn show_progress(&self, link: &Link, at: &Name, left: &Cell<usize>) -> Infallible {
+        let mut shown = usize::MAX;
+        loop {
+            sleep(PROGRESS).await;
+            if let Some(operation) = &link.operation
+                && (CONCURRENCY..shown).contains(&left.get())
+            {
+                shown = left.get();
+                let progress = format!("topics left to change at {at}: {shown}");
+                let report = Command::ReportProgress { link: link.id, since: operation.since, progress };
+                if report.since() <= self.proposer.view().cluster_version {
+                    // The result of the step is reported anyway.
+                    let _shown = self.proposer.propose(report).await;
+                }
+            }
+        }
+    }
+
+    /// Changes the topics at every master that answers, reads their routes back, and repairs stale ones.
+    pub(super) async fn set_writable(
+        &self,
+        view: &State,
+        link: &Link,
+        at: &Name,
+        writable: bool,
+    ) -> Result<Changed, String> {
+        let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
+        let topics = Vec::from_iter(if writable { topics_to_open(view, link, at) } else { topics_at(view, link, at) });
+        let change = Change {
+            client: &client,
+            topics: &topics,
+            writable,
+            goes_on: &|| self.is_current(link),
+            left: Cell::new(0),
+        };
+        let changed = tokio::select! {
+            biased;
+            changed = join_all(masters.iter().map(|master| change.at_broker(master))) => changed,
+            never = self.show_progress(link, at, &change.left) => match never {},
+        };
+        let (mut tables, mut obstacle) = (Tables::new(), None);
+        for (master, table) in masters.iter().zip(changed) {
+            match table {
+                Ok(table) => _ = tables.insert(Arc::clone(master), table),
+                Err(why) => obstacle = obstacle.or(Some(format!("the topics of {at} are not all changed: {why}"))),
+            }
+        }
+        let read_routes = || within_step(self.proposer.watch(), link, Routes::read(&client, &topics));
+        let mut routes = read_routes().await?;
+        if change.repair(&routes, &tables).await {
+            routes = read_routes().await?;
+        }
+        let mut is_usable = false;
+        if writable {
+            let topic = probe_topic(view, at);
+            let used = || tables.iter().filter(|(_, table)| !table.is_empty()).map(|(master, _)| master);
+            for (master, probe) in used().zip(join_all(used().map(|master| client.probe(master, &topic))).await) {
+                let refused = refusal(master, &probe);
+                is_usable |= refused.is_none() && routes.leads_to(master);
+                obstacle = obstacle.or(refused);
+            }
+        }
+        if !self.is_current(link) {
+            return Err("another node goes on with it".to_owned());
+        }
+        let obstacle = obstacle.or_else(|| routes.expect(&tables, writable).err());
+        Ok(Changed { masters: tables.into_keys().collect(), obstacle, is_usable })
+    }
+}
+
+/// The write permission that some topics are to have.
+struct Change<'a> {
+    client: &'a Client,
+    topics: &'a [String],
+    writable: bool,
+    /// False once the step is over, or another node drives it.
+    goes_on: &'a dyn Fn() -> bool,
+    /// Number of changes that are not made yet, at all masters.
+    left: Cell<usize>,
+}
+
+impl Change<'_> {
+    /// Returns the topics of a master once a check finds nothing to change.
+    async fn at_broker(&self, master: &str) -> Result<Table, String> {
+        for check in 0..MAXIMUM_CHECKS {
+            let table = read_table(self.client, master, self.topics).await?;
+            let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
+            let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
+            if due.is_empty() {
+                return Ok(table);
+            }
+            self.left.update(|left| left.saturating_add(due.len()));
+            for batch in due.chunks(BATCH) {
+                if check == 0 && self.client.set_writable_together(master, batch, self.writable, self.goes_on).await {
+                    self.left.update(|left| left.saturating_sub(batch.len()));
+                } else {
+                    self.one_by_one(master, batch).await?;
+                }
+            }
+        }
+        Err(format!("broker {master} does not keep their permission"))
+    }
+
+    async fn one_by_one(&self, master: &str, topics: &[String]) -> Result<(), String> {
+        for topics in topics.chunks(CONCURRENCY * CONCURRENCY) {
+            let shares = topics.chunks(topics.len().div_ceil(CONCURRENCY));
+            let changed =
+                join_all(shares.map(|topics| self.client.set_writable(master, topics, self.writable, self.goes_on)))
+                    .await;
+            changed.into_iter().try_for_each(|changed| changed.map(drop)).map_err(|error| error.to_string())?;
+            self.left.update(|left| left.saturating_sub(topics.len()));
+        }
+        Ok(())
+    }
+
+    /// Has the brokers register topics whose routes are stale. Returns true if there were any.
+    async fn repair(&self, routes: &Routes, tables: &Tables) -> bool {
+        let stale = routes.differences(tables).filter(|found| self.writable || found.is_offered());
+        let stale: BTreeSet<(&str, &str)> = stale.map(|found| (found.topic, found.broker)).collect();
+        let repairs = futures::stream::iter(&stale).for_each_concurrent(CONCURRENCY, |(topic, broker)| async move {
+            let repaired = self.client.register_again(broker, topic, self.goes_on).await;
+            tracing::debug!(broker, topic, ?repaired, "a name server has a stale route; the topic is registered again");
+        });
+        repairs.await;
+        !stale.is_empty()
+    }
+}
+
+fn expect_all(view: &State, link: &Link, to: &Name, changed: Changed) -> Result<(), String> {
+    changed.obstacle.map_or(Ok(()), Err)?;
+    match view.brokers_of_link(link, to).into_iter().find(|name| !changed.masters.contains(*name)) {
+        Some(name) => Err(format!("broker {name} of {to} is away: its topics are opened when it is back")),
+        None => Ok(()),
+    }
+}

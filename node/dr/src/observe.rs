@@ -1,0 +1,3 @@
+//! Reads facts about instances, topics, groups and clients.
+
+pub mod proof;

@@ -1,0 +1,215 @@
+//! The queues of a link's target that take part in a comparison, and where their messages are at the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use causeway_core::link::GroupTopic;
+use causeway_core::partition::{Partition, PartitionId};
+use causeway_replication::rocketmq::TargetQueue;
+use causeway_rocketmq::Client;
+use causeway_runtime::queue_life::can_be_consumed;
+
+use super::common::Common;
+use super::tables::Missing;
+use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TopicQueue, stand};
+use crate::offsets::translator::{Found, Question, Wanted};
+use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
+
+pub(super) struct Queues<'a> {
+    /// Partitions by the target queue that they are copied into. Queues that nothing is copied into are compared as
+    /// well if they are copied back: producers may use them.
+    parts: BTreeMap<TopicQueue, Vec<Part<'a>>>,
+    retired: BTreeMap<TopicQueue, Retired>,
+    ways_back: WaysBack<'a>,
+    common: Common<'a>,
+    owns_standby: bool,
+    /// Target queues by a source queue that has messages of them.
+    by_source: BTreeMap<TopicQueue, Vec<TopicQueue>>,
+}
+
+impl<'a> Queues<'a> {
+    /// `has_topic` selects topics by their names at the source.
+    pub(super) fn new(ends: &Ends, scope: &'a Scope<'_>, has_topic: impl Fn(&str) -> bool) -> Self {
+        let streams_back = scope.view.streams_from(&scope.link.spec.name, scope.way.1);
+        let streams_back = streams_back.filter(|stream| has_topic(&stream.spec.target.topic));
+        let ways_back = ways_back(scope.view, streams_back, &ends.target_brokers);
+        let (mut parts, retired) = scope.parts(&ends.source_brokers, &has_topic, &ways_back);
+        for (place, _) in ways_back.iter().filter(|(_, back)| (scope.includes)(back.partition)) {
+            parts.entry(place.clone()).or_default();
+        }
+        parts.retain(|_, parts| parts.is_empty() || scope.is_kept(parts));
+        let streams = scope
+            .view
+            .streams_from(&scope.link.spec.name, scope.way.0)
+            .filter(|stream| has_topic(&stream.spec.source.topic));
+        let common = Common::new(scope.view, streams);
+        let mut by_source: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (place, parts) in &parts {
+            for source in BTreeSet::from_iter(sources(parts, ways_back.get(place)).chain(common.sources(place))) {
+                by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
+            }
+        }
+        Self { parts, retired, ways_back, common, owns_standby: scope.link.owns_standby(), by_source }
+    }
+
+    /// Queues of the source and of the target.
+    pub(super) fn places(&self) -> [Vec<&TopicQueue>; 2] {
+        [self.by_source.keys().collect(), self.parts.keys().collect()]
+    }
+
+    /// Leaves out the queues that need one of these brokers.
+    pub(super) fn leave_out(&mut self, of_source: &Missing, of_target: &Missing) {
+        self.parts.retain(|place, parts| {
+            !of_target.contains_key(&place.queue.broker)
+                && !sources(parts, self.ways_back.get(place))
+                    .chain(self.common.sources(place))
+                    .any(|source| of_source.contains_key(&source.queue.broker))
+        });
+    }
+
+    pub(super) fn are_shared(&self) -> bool {
+        !self.retired.is_empty() || self.parts.values().any(|parts| parts.len() > 1)
+    }
+
+    pub(super) fn first_partitions(&self) -> BTreeSet<PartitionId> {
+        self.parts.values().filter_map(|parts| parts.first()).map(|first| first.id.clone()).collect()
+    }
+
+    /// Queues with messages of which a group may have consumed some.
+    fn of(&self, consumed: &Offsets) -> BTreeMap<&TopicQueue, &Vec<Part<'a>>> {
+        let places = consumed.keys().filter_map(|source| self.by_source.get(source)).flatten();
+        places.filter_map(|place| self.parts.get_key_value(place)).collect()
+    }
+
+    /// Offsets to translate in order to place these groups at the target.
+    pub(super) fn questions<'b>(
+        &self,
+        ends: &Ends,
+        groups: impl Iterator<Item = &'b Offsets>,
+    ) -> BTreeMap<&'a PartitionId, Question<'a>> {
+        let question = |wanted, partition, client: &Client, place: &TopicQueue| {
+            let copies = TargetQueue { client: client.clone(), queue: place.queue() };
+            Question { wanted, partition, copies, offsets: BTreeSet::new() }
+        };
+        let mut questions = BTreeMap::new();
+        for consumed in groups {
+            for (place, parts) in self.of(consumed) {
+                for (part, offset) in consumed_of(parts, consumed).into_iter().flatten() {
+                    let new = || question(Wanted::Place, part.partition, &ends.target, place);
+                    questions.entry(part.id).or_insert_with(new).offsets.insert(offset);
+                }
+                if let Some(back) = self.ways_back.get(place)
+                    && let Some(offset) = consumed.get(&back.copies)
+                {
+                    let new = || question(Wanted::Passed, back.partition, &ends.source, &back.copies);
+                    questions.entry(back.id).or_insert_with(new).offsets.insert(*offset);
+                }
+            }
+        }
+        questions
+    }
+
+    /// Offsets of a group at the target. `unknown` gives the reason why its offset in a source queue says nothing.
+    pub(super) fn look(
+        &self,
+        group: &str,
+        (consumed, present): (&Offsets, Option<&Offsets>),
+        found: &Found,
+        unknown: impl Fn(&TopicQueue) -> Option<String>,
+    ) -> BTreeMap<GroupTopic, GroupLook> {
+        let (mut looks, none_retired) = (BTreeMap::new(), Retired::default());
+        for (place, parts) in self.of(consumed) {
+            let back = self.ways_back.get(place);
+            let passed = back.and_then(|back| back.passed(found, consumed));
+            let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, consumed)), back) {
+                (Some((first, of_parts)), _) => (first.topic, of_parts),
+                (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
+                _ => continue,
+            };
+            let earlier = parts.iter().find_map(|part| part.partition.overlap()).filter(|_| back.is_none());
+            let earlier = earlier.map_or(0..0, |overlap| {
+                if self.owns_standby { BEFORE_ALL..overlap.copies_from } else { self.common.last_row(place) }
+            });
+            let passed = sources(parts, back)
+                .chain(self.common.sources(place))
+                .find_map(&unknown)
+                .map_or(passed.unwrap_or(Ok(earlier)), Err);
+            let look = looks.entry(GroupTopic { group: group.to_owned(), topic: topic.to_owned() }).or_default();
+            stand(look, (place, self.retired.get(place).unwrap_or(&none_retired)), &of_parts, present, (found, passed));
+            if let Some(standing) = look.standings.last_mut().filter(|standing| standing.place == *place) {
+                standing.is_passed_exact = back.is_some_and(|back| back.is_exact(&standing.passed, consumed));
+                self.common.hold_back(standing, consumed);
+            }
+        }
+        looks
+    }
+}
+
+/// Source queues with the originals or the copies of the messages in one target queue.
+fn sources<'b>(parts: &'b [Part<'_>], back: Option<&'b WayBack<'_>>) -> impl Iterator<Item = &'b TopicQueue> {
+    parts.iter().map(|part| &part.source).chain(back.map(|back| &back.copies))
+}
+
+impl Scope<'_> {
+    /// Partitions by the target queue that they are copied into, and the retired ones. `masters` are the brokers of the
+    /// source. Leaves out queues that no included partition copies into or from.
+    fn parts(
+        &self,
+        masters: &[Arc<str>],
+        has_topic: impl Fn(&str) -> bool,
+        ways_back: &WaysBack<'_>,
+    ) -> (BTreeMap<TopicQueue, Vec<Part<'_>>>, BTreeMap<TopicQueue, Retired>) {
+        let mut retired: BTreeMap<TopicQueue, Retired> = BTreeMap::new();
+        let mut parts: BTreeMap<TopicQueue, Vec<Part<'_>>> = BTreeMap::new();
+        for stream in self
+            .view
+            .streams_from(&self.link.spec.name, self.way.0)
+            .filter(|stream| has_topic(&stream.spec.source.topic))
+        {
+            let [source, target] = [&stream.spec.source.topic, &stream.spec.target.topic];
+            let topic = stream.link.as_ref().map_or(source.as_str(), |member| member.topic.as_str());
+            // A queue that ended before anything was copied keeps no group back.
+            let is_used = |partition: &Partition| partition.checkpoint.is_some() || !partition.queue.phase.is_over();
+            let used = Vec::from_iter(self.view.partitions_of(stream.id).filter(|(_, partition)| is_used(partition)));
+            let included = used.iter().filter(|(_, partition)| (self.includes)(partition));
+            let included: BTreeSet<_> = included.map(|(_, partition)| &partition.target).collect();
+            for (id, partition) in used {
+                let place = TopicQueue { topic: target.clone(), queue: partition.target.clone() };
+                if !included.contains(&place.queue)
+                    && !ways_back.get(&place).is_some_and(|back| (self.includes)(back.partition))
+                {
+                    continue;
+                }
+                if can_be_consumed(id, partition, masters) {
+                    let source = TopicQueue { topic: source.clone(), queue: partition.source(id).queue_id() };
+                    parts.entry(place).or_insert_with(|| Vec::with_capacity(1)).push(Part {
+                        topic,
+                        source,
+                        id,
+                        partition,
+                    });
+                } else if let Some(checkpoint) = &partition.checkpoint {
+                    let retired = retired.entry(place).or_default();
+                    retired.partitions.push(id.clone());
+                    retired.end = retired.end.max(checkpoint.target_next);
+                }
+            }
+        }
+        (parts, retired)
+    }
+
+    /// Skips queues whose copying has not started, because offsets cannot be translated yet, and those with a fault
+    /// that awaits a decision, because source offsets may now stand for other messages than the copied ones.
+    fn is_kept(&self, parts: &[Part<'_>]) -> bool {
+        let is_sound = |part: &Part<'_>| part.partition.checkpoint.is_some() && part.partition.fault.is_none();
+        parts.iter().all(is_sound) && parts.first().is_some_and(|first| (self.includes)(first.partition))
+    }
+}
+
+/// Consumed offsets in the source queues that are copied into one target queue. `None` if the group has consumed none
+/// of them; 0 for queues that it has not started.
+fn consumed_of<'a, 'b>(parts: &'b [Part<'a>], consumed: &Offsets) -> Option<Vec<(&'b Part<'a>, i64)>> {
+    let known: Vec<Option<i64>> = parts.iter().map(|part| consumed.get(&part.source).copied()).collect();
+    let offsets = || known.iter().map(|offset| offset.unwrap_or_default());
+    known.iter().any(Option::is_some).then(|| parts.iter().zip(offsets()).collect())
+}

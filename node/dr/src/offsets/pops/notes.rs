@@ -1,0 +1,493 @@
+//! Reads the notes of one broker about pops and acknowledgements, continuing where the last check ended.
+//!
+//! The first check reads the notes of the last [`BEFORE`]. It misses pops with a longer invisible time. Consumers that
+//! need long usually extend that time repeatedly, though, and each extension is noted. Messages in a retry topic are
+//! found regardless of when they were popped.
+//!
+//! If there are too many notes, only groups that pop are affected, because these are known even then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::link::GroupTopic;
+use causeway_core::topic::QueueId;
+use causeway_replication::clock;
+use causeway_replication::request_error::RequestError;
+use causeway_replication::topic_name::RETRY_PREFIX;
+use causeway_rocketmq::wire::pop::{
+    CHECK_POINTS, NOTES, Noted, PopNote, REVIVE_GROUP, TIMER_TOPIC, Unreadable, first_popped_at,
+};
+use causeway_rocketmq::wire::record::Record;
+use causeway_rocketmq::{Client, Error, Queue, Subscription};
+use futures::StreamExt as _;
+
+use super::log::together;
+use crate::offsets::groups::{Offsets, TopicQueue};
+use crate::offsets::pops::ledger::{Ledger, Popped};
+use crate::offsets::pops::log::Log;
+use crate::offsets::pops::{CONCURRENCY, Committed};
+
+/// Age of the oldest notes that the first check reads, in ms.
+const BEFORE: i64 = 600_000;
+
+/// Maximum number of pops, and of messages that wait for a retry, in memory. Limits them to about 100 MiB.
+const MAXIMUM: usize = if cfg!(test) { 50 } else { 200_000 };
+
+/// Maximum time that a broker needs to note a pop, in ms.
+const NOTING: i64 = 10_000;
+
+/// Delay of the first check after the groups' offsets were read. By then, the notes of earlier pops are visible.
+const SHOWING: Duration = if cfg!(test) { Duration::ZERO } else { Duration::from_secs(1) };
+
+/// Characters between group and topic in the name of a retry topic, depending on the broker's settings.
+const SEPARATORS: [char; 2] = ['_', '+'];
+
+/// State of one broker, and the offsets to continue at.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    ledger: Ledger,
+    /// Log with waiting notes, and the time of the oldest one that is read; `None` before the first check.
+    timer: Option<(Log, i64)>,
+    /// Queues of the revive log that the notes are moved to: the log's name by queue number.
+    due: BTreeMap<u32, String>,
+    /// Those of them that are read.
+    revive: BTreeMap<u32, Log>,
+    /// Retry topics with waiting messages.
+    retries: BTreeMap<GroupTopic, Retries>,
+    /// First offset never popped in each retry topic, at the last check.
+    retried: BTreeMap<GroupTopic, i64>,
+    /// True once a check has completed.
+    is_begun: bool,
+    /// True if the broker keeps its notes where nobody else can read them.
+    is_hidden: bool,
+    /// True if the last check read all waiting notes, so that the groups that pop are known.
+    knows_groups: bool,
+    /// Time to start over, in ms since 1970. Set if there were too many notes; these are expired by then.
+    anew_at: Option<i64>,
+    gap: Option<Gap>,
+    /// Committed offsets of groups that pop, at the last check.
+    before: Committed,
+    acknowledged: Committed,
+    /// Topics with a message that waits for a retry and whose original offset is unknown.
+    unknown: BTreeSet<GroupTopic>,
+}
+
+/// Unfinished messages of a retry topic.
+#[derive(Debug)]
+struct Retries {
+    log: Log,
+    /// Time of the first pop, by offset.
+    popped: BTreeMap<i64, i64>,
+}
+
+/// Failure of the last check.
+#[derive(Debug)]
+struct Gap {
+    why: String,
+    /// Affected groups; `None` if it may be any.
+    groups: Option<BTreeSet<String>>,
+}
+
+struct RetryTopic {
+    /// Topic that its messages come from.
+    of: GroupTopic,
+    /// The retry topic itself.
+    place: GroupTopic,
+    /// First offset that may not have been popped yet.
+    committed: i64,
+    /// Earlier offsets that the group has not acknowledged.
+    copies: BTreeSet<i64>,
+}
+
+/// Reason why reading notes stopped.
+enum Stop {
+    Failed(RequestError),
+    /// A queue has lost its end, so it may no longer hold the records that were read.
+    Lost,
+}
+
+impl<E: Into<RequestError>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl Notes {
+    /// Reads all new notes, and computes the acknowledged offsets of groups. After a failure, [`Self::gap`] returns the
+    /// reason, and the notes read so far are kept.
+    pub(super) async fn follow(&mut self, client: &Client, broker: &str, committed: &Committed) {
+        self.knows_groups = false;
+        let followed = self.read_on(client, broker, committed).await;
+        // Updated after a failure as well: the next check starts with the notes of messages that are popped by now.
+        self.retried = own_retries(broker, committed).map(|(_, place, offset)| (place, offset)).collect();
+        self.gap = followed.err().map(|RequestError { why, .. }| {
+            let why = format!("what consumers popped at {broker} and have not acknowledged is not known: {why}");
+            // Only groups that pop have such retry topics.
+            let retrying = own_retries(broker, committed).map(|(_, place, _)| place.group);
+            let groups = || self.ledger.groups().iter().cloned().chain(retrying).collect();
+            Gap { why, groups: self.knows_groups.then(groups) }
+        });
+    }
+
+    /// Reason why a group's acknowledged offsets are unknown; `None` if they are known or the group does not pop.
+    pub(super) fn gap(&self, group: &str) -> Option<&str> {
+        let gap = self.gap.as_ref()?;
+        gap.groups.as_ref().is_none_or(|groups| groups.contains(group)).then_some(&gap.why)
+    }
+
+    pub(super) fn has_gap(&self) -> bool {
+        self.gap.is_some()
+    }
+
+    /// Groups that pop.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+        self.ledger.groups().iter().chain(self.unknown.iter().map(|place| &place.group))
+    }
+
+    async fn read_on(&mut self, client: &Client, broker: &str, committed: &Committed) -> Result<(), RequestError> {
+        if self.anew_at.is_some_and(|at| at <= clock::now().0) {
+            *self = Self::default();
+        }
+        match client.route(TIMER_TOPIC).await {
+            Ok(route) if route.broker(broker).is_some() => {}
+            // Releases before 5.0 do not support pops.
+            Ok(_) | Err(Error::TopicMissing { .. }) => {
+                *self = Self::default();
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        }
+        if !self.is_begun {
+            let limits = client.broker_limits(broker).await?;
+            let is_hidden = limits.and_then(|limits| limits.hides_pops).unwrap_or_default();
+            if is_hidden && !self.is_hidden {
+                tracing::warn!(
+                    broker,
+                    "the broker does not show which messages consumers have popped (popConsumerKVServiceEnable): \
+                     exclude groups that pop, or a failover leaves out what they have in hand"
+                );
+            }
+            self.is_hidden = is_hidden;
+            tokio::time::sleep(SHOWING).await;
+        }
+        // Messages that the broker finished long ago only show in the second round.
+        let rounds = if self.is_begun { 1 } else { 2 };
+        for _ in 0..rounds {
+            match self.read(client, broker, committed).await {
+                Ok(()) => {}
+                Err(Stop::Failed(failure)) => return Err(failure),
+                Err(Stop::Lost) => {
+                    *self = Self::default();
+                    return Err(RequestError::new(
+                        ErrorCode::Unavailable,
+                        "it lost some of its notes: they are read anew",
+                    ));
+                }
+            }
+        }
+        self.is_begun = true;
+        self.conclude(broker, committed);
+        Ok(())
+    }
+
+    /// Offsets before which a group that pops has acknowledged everything.
+    pub(super) fn acknowledged(&self, group: &str) -> Option<&Offsets> {
+        self.acknowledged.get(group)
+    }
+
+    /// True if a group has an unacknowledged message of a topic and its offset is unknown.
+    pub(super) fn is_unknown(&self, group: &str, topic: &str) -> bool {
+        self.unknown.iter().any(|place| place.group == group && place.topic == topic)
+    }
+
+    /// Unacknowledged messages of a group: their number and the time of the pop.
+    pub(super) fn in_hand(&self, group: &str) -> impl Iterator<Item = (usize, i64)> {
+        let of_group = self.ledger.of_group(group).filter(|(pop, ..)| !pop.topic.starts_with(RETRY_PREFIX));
+        of_group.map(|(pop, _, count)| (count, pop.at))
+    }
+
+    async fn read(&mut self, client: &Client, broker: &str, committed: &Committed) -> Result<(), Stop> {
+        self.read_notes(client, broker).await?;
+        self.read_revive_log(client, broker).await?;
+        // Messages that were marked as revived in earlier rounds are certainly in retry topics by now.
+        self.read_retries(client, broker, committed).await?;
+        self.ledger.settle_copies();
+        for (place, offset) in committed.get(REVIVE_GROUP).into_iter().flatten() {
+            if place.queue.broker == broker {
+                self.ledger.revive(place.queue.queue, *offset);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_notes(&mut self, client: &Client, broker: &str) -> Result<(), Stop> {
+        self.knows_groups = false;
+        if self.timer.is_none() {
+            let queue = Queue { topic: TIMER_TOPIC.into(), broker: broker.into(), id: 0 };
+            let since = clock::now().0.saturating_add(client.clock_ahead(broker).await?).saturating_sub(BEFORE);
+            self.timer = Some((Log::since(client, queue, since).await?, since));
+        }
+        let notes = Subscription::Tags(NOTES.to_owned());
+        while let Some((log, _)) = &mut self.timer {
+            let (noted, next) = log.read(client, Some(&notes), Noted::of).await?;
+            let is_further = go_on(log, next)?;
+            for Noted { note, log, log_queue, .. } in noted {
+                self.ledger.note(note);
+                self.due.entry(log_queue).or_insert(log);
+            }
+            self.keep_room();
+            if !is_further {
+                break;
+            }
+        }
+        self.knows_groups = true;
+        self.expect_whole()
+    }
+
+    /// Drops all pops if there are too many, until they are expired. If only some were dropped, nothing would show when
+    /// the groups have finished them.
+    fn keep_room(&mut self) {
+        if self.ledger.len() > MAXIMUM {
+            self.ledger.close();
+            self.anew_at = Some(clock::now().0.saturating_add(BEFORE));
+        }
+    }
+
+    fn expect_whole(&self) -> Result<(), Stop> {
+        if self.anew_at.is_some() { Err(too_many()) } else { Ok(()) }
+    }
+
+    async fn read_revive_log(&mut self, client: &Client, broker: &str) -> Result<(), Stop> {
+        let Some((_, since)) = self.timer else { return Ok(()) };
+        for (id, log) in &self.due {
+            if self.revive.contains_key(id) {
+                continue;
+            }
+            let queue = Queue { topic: log.as_str().into(), broker: broker.into(), id: *id };
+            let log = Log::since(client, queue, since).await?;
+            self.revive.insert(*id, log);
+        }
+        let check_points = Subscription::Tags(CHECK_POINTS.to_owned());
+        let mut behind: BTreeSet<u32> = self.revive.keys().copied().collect();
+        while !behind.is_empty() {
+            let logs = self.revive.iter().filter(|(queue, _)| behind.contains(queue));
+            let readings = together(client, logs, Some(&check_points), noted_at).await;
+            // Read again, because notes move from there to this log: each check point read here is known by now, or
+            // acknowledged.
+            self.read_notes(client, broker).await?;
+            for (queue, reading) in readings {
+                let (noted, next) = reading?;
+                for (offset, Noted { note, is_timed, .. }) in noted {
+                    let PopNote::CheckPoint { pop, invisible_ms, .. } = &note else { continue };
+                    let (pop, invisible_ms) = (pop.clone(), *invisible_ms);
+                    if !is_timed {
+                        self.ledger.note(note);
+                    }
+                    self.ledger.is_due((queue, offset), pop, invisible_ms);
+                }
+                if !self.revive.get_mut(&queue).map_or(Ok(false), |log| go_on(log, next))? {
+                    behind.remove(&queue);
+                }
+            }
+            self.keep_room();
+            self.expect_whole()?;
+        }
+        Ok(())
+    }
+
+    /// Finds the messages that still wait for a retry, and drops the pops of all others that were put into retry
+    /// topics.
+    async fn read_retries(&mut self, client: &Client, broker: &str, committed: &Committed) -> Result<(), Stop> {
+        let revived = self.ledger.revived();
+        let mut waiting: BTreeMap<GroupTopic, BTreeSet<i64>> =
+            revived.iter().map(|place| (place.clone(), BTreeSet::new())).collect();
+        let topics = self.retry_topics(broker, committed, &revived);
+        for RetryTopic { place, committed, copies, .. } in &topics {
+            let next = copies.first().map_or(*committed, |first| *first.min(committed));
+            let queue = Queue { topic: place.topic.as_str().into(), broker: broker.into(), id: 0 };
+            let new = || Retries { log: Log { queue, next }, popped: BTreeMap::new() };
+            self.retries.entry(place.clone()).or_insert_with(new);
+        }
+        let mut behind: BTreeSet<GroupTopic> = self.retries.keys().cloned().collect();
+        let mut unlisted = BTreeSet::new();
+        loop {
+            for RetryTopic { place, committed, copies, .. } in &topics {
+                let Some(Retries { popped, .. }) = self.retries.get_mut(place) else { continue };
+                popped.retain(|offset, _| offset >= committed || copies.contains(offset));
+            }
+            // Reads no more until the groups have finished some.
+            if self.retries.values().map(|retries| retries.popped.len()).sum::<usize>() > MAXIMUM {
+                return Err(too_many());
+            }
+            if behind.is_empty() {
+                break;
+            }
+            let logs = self.retries.iter().filter(|(place, _)| behind.contains(place));
+            let logs = logs.map(|(place, retries)| (place, &retries.log));
+            for (place, reading) in together(client, logs, None, first_popped).await {
+                if reading.as_ref().is_err_and(|failure| failure.code == ErrorCode::TopicMissing) {
+                    behind.remove(&place);
+                    // Brokers register a new topic with the name servers after a delay, and a deleted topic may leave
+                    // offsets behind.
+                    if client.writable_topics(broker, std::slice::from_ref(&place.topic)).await?.is_empty() {
+                        self.retries.remove(&place);
+                    } else {
+                        unlisted.insert(place);
+                    }
+                    continue;
+                }
+                let (times, next) = reading?;
+                let Some(Retries { log, popped }) = self.retries.get_mut(&place) else { continue };
+                popped.extend(times);
+                if !go_on(log, next)? {
+                    behind.remove(&place);
+                }
+            }
+        }
+        for RetryTopic { of, place, .. } in &topics {
+            let Some(Retries { popped, .. }) = self.retries.get(place) else { continue };
+            waiting.entry(of.clone()).or_default().extend(popped.values());
+        }
+        // Their contents are unknown, so all pops of these topics are kept.
+        topics.iter().filter(|topic| unlisted.contains(&topic.place)).for_each(|topic| drop(waiting.remove(&topic.of)));
+        self.retries.retain(|place, retries| !retries.popped.is_empty() || unlisted.contains(place));
+        self.unknown.clear();
+        for (place, times) in waiting {
+            let unknown = self.ledger.settle(&place, &times);
+            self.recall(client, &place, unknown).await?;
+        }
+        Ok(())
+    }
+
+    /// Retry topics of a broker in which messages may wait.
+    fn retry_topics(&self, broker: &str, committed: &Committed, revived: &BTreeSet<GroupTopic>) -> Vec<RetryTopic> {
+        if self.is_begun && revived.is_empty() && self.retries.is_empty() {
+            return Vec::new();
+        }
+        let topics = own_retries(broker, committed)
+            .filter(|(of, place, _)| !self.is_begun || revived.contains(of) || self.retries.contains_key(place));
+        let topics = topics.map(|(of, place, committed)| {
+            let copies = self.ledger.copies(&place);
+            // The note of a pop may become visible shortly after the offset. Until then, the message would seem to be
+            // finished.
+            let before = if self.is_begun { self.retried.get(&place).copied().unwrap_or(0) } else { committed };
+            let committed = committed.min(before);
+            RetryTopic { of, place, committed, copies }
+        });
+        topics.collect()
+    }
+
+    /// Searches for pops from before the first note.
+    async fn recall(&mut self, client: &Client, place: &GroupTopic, times: BTreeSet<i64>) -> Result<(), Stop> {
+        let Some((timer, since)) = &self.timer else { return Ok(()) };
+        // Later pops were noted, so a missing one was acknowledged too late. The broker retries the message although
+        // nobody needs it.
+        let times = times.into_iter().take_while(|at| *at < since.saturating_add(NOTING));
+        let searches = times.map(|at| popped_at(client, &timer.queue, place, at));
+        let mut searches = futures::stream::iter(searches).buffer_unordered(CONCURRENCY);
+        while let Some(found) = searches.next().await {
+            let found = found?;
+            if found.is_empty() {
+                self.unknown.insert(place.clone());
+            }
+            found.into_iter().for_each(|popped| self.ledger.recall(popped));
+        }
+        Ok(())
+    }
+
+    /// Computes the acknowledged offsets. Also considers the offsets committed at the last check, because a pop may be
+    /// committed just before its note is visible.
+    fn conclude(&mut self, broker: &str, committed: &Committed) {
+        let before = std::mem::take(&mut self.before);
+        self.acknowledged.clear();
+        for group in self.ledger.groups() {
+            let Some(offsets) = committed.get(group) else { continue };
+            let own = offsets.iter().filter(|(place, _)| place.queue.broker == broker);
+            let own: Offsets = own.map(|(place, offset)| (place.clone(), *offset)).collect();
+            let mut acknowledged = own.clone();
+            let mut lower = |place: &TopicQueue, to: i64| {
+                if let Some(offset) = acknowledged.get_mut(place) {
+                    *offset = to.min(*offset);
+                }
+            };
+            before.get(group).into_iter().flatten().for_each(|(place, offset)| lower(place, *offset));
+            for (pop, first, _) in self.ledger.of_group(group) {
+                let queue = QueueId { broker: broker.to_owned(), queue: pop.queue };
+                lower(&TopicQueue { topic: pop.topic.clone(), queue }, first);
+            }
+            self.acknowledged.insert(group.clone(), acknowledged);
+            self.before.insert(group.clone(), own);
+        }
+    }
+}
+
+/// Retry topics of groups that pop at a broker: the topic that the messages come from, the retry topic, and its first
+/// offset that was never popped.
+fn own_retries<'a>(
+    broker: &'a str,
+    committed: &'a Committed,
+) -> impl Iterator<Item = (GroupTopic, GroupTopic, i64)> + 'a {
+    let first = TopicQueue { topic: RETRY_PREFIX.to_owned(), queue: QueueId { broker: String::new(), queue: 0 } };
+    committed.iter().flat_map(move |(group, offsets)| {
+        let retries = offsets.range(&first..).take_while(|(place, _)| place.topic.starts_with(RETRY_PREFIX));
+        let retries = retries.filter(move |(place, _)| place.queue.broker == broker && place.queue.queue == 0);
+        retries.filter_map(move |(TopicQueue { topic, .. }, committed)| {
+            let of = topic.strip_prefix(RETRY_PREFIX)?.strip_prefix(group.as_str())?.strip_prefix(SEPARATORS)?;
+            let place = |topic: &str| GroupTopic { group: group.clone(), topic: topic.to_owned() };
+            Some((place(of), place(topic), *committed))
+        })
+    })
+}
+
+/// A note of the revive log with its offset.
+fn noted_at(record: &Record) -> Result<Option<(i64, Noted)>, Unreadable> {
+    Ok(Noted::of(record)?.map(|noted| (record.queue_offset, noted)))
+}
+
+/// Offset of a message in a retry topic, and the time of its first pop.
+fn first_popped(record: &Record) -> Result<Option<(i64, i64)>, Unreadable> {
+    Ok(first_popped_at(record).map(|at| (record.queue_offset, at)))
+}
+
+/// Finds the pops that returned messages of a topic to a group at a given time.
+async fn popped_at(client: &Client, timer: &Queue, place: &GroupTopic, at: i64) -> Result<Vec<Popped>, Stop> {
+    let check_points = Subscription::Tags(CHECK_POINTS.to_owned());
+    let mut log = Log::since(client, timer.clone(), at).await?;
+    let mut found = Vec::new();
+    loop {
+        let (records, next) = log.read_once(client, Some(&check_points)).await?;
+        for record in &records {
+            let Some(Noted { note: PopNote::CheckPoint { pop, invisible_ms, offsets }, .. }) = Noted::of(record)?
+            else {
+                continue;
+            };
+            if pop.at == at && pop.group == place.group && pop.topic == place.topic {
+                found.push(Popped { pop, invisible_ms, offsets });
+            }
+        }
+        let is_later = records.last().is_some_and(|record| record.store_timestamp > at.saturating_add(NOTING));
+        if is_later || !go_on(&mut log, next)? {
+            return Ok(found);
+        }
+    }
+}
+
+/// Advances a log after its records were processed. Returns true if there may be more.
+fn go_on(log: &mut Log, next: i64) -> Result<bool, Stop> {
+    if next < log.next {
+        return Err(Stop::Lost);
+    }
+    let is_further = next > log.next;
+    log.next = next;
+    Ok(is_further)
+}
+
+fn too_many() -> Stop {
+    let why = format!("there are, or were lately, more than {MAXIMUM} notes of messages that are not acknowledged");
+    Stop::Failed(RequestError::new(ErrorCode::Unavailable, why))
+}
+
+#[cfg(test)]
+#[path = "notes_tests.rs"]
+mod tests;

@@ -1,0 +1,184 @@
+//! Computes how far a group can move at the target, or why it stays.
+
+use std::collections::BTreeSet;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::state::State;
+use causeway_core::topic::Endpoint;
+use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::TargetQueue;
+use causeway_runtime::connections::known_brokers::aliases;
+use causeway_runtime::proposer::Proposer;
+use futures::StreamExt as _;
+
+use super::{CONCURRENCY, SyncState, Visitor};
+use crate::offsets::groups::{Ends, TargetOffsets, TopicQueue};
+use crate::offsets::idle_groups::End;
+use crate::offsets::policy::Judgement;
+
+/// Result for a group in a topic.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// Offsets to write.
+    pub(super) due: Vec<(TargetOffsets, i64)>,
+    /// True if its consumers advance it at the target now.
+    pub(super) is_moved: bool,
+    /// Reason why some or all offsets are not synced.
+    pub(super) why: Option<String>,
+}
+
+impl<P: Proposer + Sync> Visitor<'_, P> {
+    /// Computes the offsets to write for a group in a topic.
+    pub(super) async fn plan(&self, ends: &Ends, memory: &SyncState, group: &str, judgement: Judgement) -> Plan {
+        let (source, target) = self.way;
+        let leave = |why: String| Plan { why: Some(why), ..Plan::default() };
+        if judgement.is_ahead && self.link.is_closed(target) {
+            // Nobody produces at this instance, so its consumers are rehearsing. Their offsets do not count for the
+            // other one.
+            return leave(format!(
+                "it is further at {target} than its consumers are at {source}: if that was a rehearsal, `causeway link \
+                 follow-group {} {group}` puts it back",
+                self.link.spec.name
+            ));
+        }
+        let mut at_both = None;
+        if judgement.is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
+            match ends.is_consumed_at_source(group).await {
+                Ok(false) => {}
+                Ok(true) => at_both = Some(format!("its consumers are connected to {source} and to {target}")),
+                Err(error) => return leave(format!("who consumes with it at {source} is not known: {error}")),
+            }
+        }
+        // Consumers leave a closed instance one by one, and the others still need their offsets.
+        if let Some(why) = at_both.take_if(|_| !self.link.is_closed(source)) {
+            return leave(why);
+        }
+        if judgement.is_moved && at_both.is_none() {
+            let why = format!("its consumers moved it at {target}: that counts from now on");
+            return Plan { is_moved: true, ..leave(why) };
+        }
+        let not_taken = judgement.not_taken.map(|place| {
+            let TopicQueue { topic, queue } = place;
+            format!("{target} accepted an offset of {topic} {queue} and does not have it: it is written again")
+        });
+        let mut plan = Plan { why: at_both.or(not_taken), ..Plan::default() };
+        let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
+            let step = self.step(ends, memory, group, &standing, known).await;
+            (standing, step)
+        });
+        let mut steps = steps.buffer_unordered(CONCURRENCY);
+        while let Some((standing, step)) = steps.next().await {
+            let TopicQueue { topic, queue } = &standing.place;
+            let (offset, why) = match step {
+                Ok(Advance::To(offset)) => (Some(offset), None),
+                // A message produced at the target whose copy is not consumed yet.
+                Ok(Advance::Others(offset)) if self.link.copies_both_ways() => (Some(offset), None),
+                Ok(Advance::Others(offset)) => {
+                    let why = format!(
+                        "somebody else's message stands at offset {offset} of {topic} {queue} at {target}, and the \
+                         group has not consumed it"
+                    );
+                    (Some(offset), Some(why))
+                }
+                Err(failure) => (None, Some(failure.why)),
+            };
+            // The smallest text, so that it does not depend on the order of replies.
+            plan.why = plan.why.into_iter().chain(why).min();
+            if let Some(offset) = offset.filter(|offset| standing.found != Some(*offset)) {
+                plan.due.push((standing, offset));
+            }
+        }
+        plan
+    }
+
+    /// Computes the offset that the group can move to now, from the one last known at the target. Moving back needs no
+    /// check. The first offset in a queue needs none either, unless the topic is copied back: the group may still have
+    /// to consume messages that were produced at the target. It skips those whose copies it has consumed.
+    async fn step(
+        &self,
+        ends: &Ends,
+        memory: &SyncState,
+        group: &str,
+        standing: &TargetOffsets,
+        known: Option<i64>,
+    ) -> Result<Advance, RequestError> {
+        let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
+        let known = match known {
+            Some(known) if known < *wanted && passed.start <= known => Some(known.max(*clear.min(&passed.end))),
+            None if !passed.is_empty() => Some(*clear.min(&passed.end)),
+            known => known,
+        };
+        let known = match known {
+            Some(known) => known,
+            None if !self.is_copied_back(standing) => *clear,
+            None => {
+                let topic = &place.topic;
+                let why =
+                    format!("{topic} is copied back from there: give the group its first place with follow-group");
+                return Err(RequestError { code: ErrorCode::GroupNotSynced, why });
+            }
+        };
+        if known >= *wanted {
+            return Ok(Advance::To(*wanted));
+        }
+        let Some(mut consumed) = memory.translator.all(consumed) else { return Ok(Advance::To(known)) };
+        let retired = memory.shared.retired(self.view, group, standing);
+        consumed.extend(retired.iter().map(|(partition, offset)| (partition, *offset)));
+        let known = memory.shared.skip(place, &consumed, known).min(*wanted);
+        let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
+        let row = only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row());
+        let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
+        OffsetMap::advance(&consumed, &queue, Reach { from: known, to: *wanted, clear: *clear, row, passed }).await
+    }
+
+    fn is_copied_back(&self, standing: &TargetOffsets) -> bool {
+        let stream = standing.consumed.first().and_then(|(id, _)| self.view.stream_by_id(id.stream));
+        // A queue that nothing is copied into is compared only because it is copied back.
+        stream.is_none_or(|stream| is_copied(self.view, &stream.spec.target, &stream.spec.source))
+    }
+}
+
+/// True if streams copy one topic into another, directly or through further topics.
+fn is_copied(view: &State, from: &Endpoint, to: &Endpoint) -> bool {
+    let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
+    while let Some(end) = next.pop() {
+        for instance in aliases(view, &end.instance) {
+            let alias = Endpoint { instance: instance.clone(), topic: end.topic.clone() };
+            if alias == *to {
+                return true;
+            }
+            let targets = view.streams_reading(&alias).into_iter().map(|stream| &stream.spec.target);
+            next.extend(targets.filter(|target| seen.insert(*target)));
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::two_streams::{name, with_a_link};
+
+    use super::*;
+
+    #[test]
+    fn a_stream_that_reads_the_standby_copies_back_only_if_its_messages_reach_the_source_topic() {
+        let end = |text: &str| {
+            let (instance, topic) = text.split_once('/').unwrap();
+            Endpoint { instance: name(instance), topic: topic.to_owned() }
+        };
+        let is_copied_back = |streams: &[(&str, &str)]| {
+            let mut view = with_a_link();
+            for (stream, (source, target)) in ["orders", "payments"].into_iter().zip(streams) {
+                let spec = &mut view.streams.get_mut(&name(stream)).unwrap().spec;
+                (spec.source, spec.target) = (end(source), end(target));
+            }
+            is_copied(&view, &end("hohhot/refunds"), &end("qingdao/refunds"))
+        };
+        assert!(!is_copied_back(&[]));
+        assert!(is_copied_back(&[("hohhot/refunds", "qingdao/refunds")]));
+        assert!(!is_copied_back(&[("hohhot/refunds", "qingdao/audit")]));
+        assert!(is_copied_back(&[("hohhot/refunds", "hohhot/audit"), ("hohhot/audit", "qingdao/refunds")]));
+        assert!(!is_copied_back(&[("hohhot/refunds", "hohhot/audit"), ("hohhot/audit", "hohhot/refunds")]));
+    }
+}

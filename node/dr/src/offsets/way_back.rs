@@ -1,0 +1,71 @@
+//! Messages produced at a link's target, and how far groups have consumed them through their copies.
+//!
+//! A two-way link copies them to the source, where the groups are consumed. The copies carry the offsets of their
+//! originals, so an offset among the copies gives the offset up to which the originals are consumed.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_runtime::queue_life::can_be_consumed;
+
+use crate::offsets::groups::{Offsets, TopicQueue};
+use crate::offsets::translator::Found;
+
+/// Start of the passed messages in a queue that was compared: its spans hold a group back where that is needed. The
+/// range is never empty, so the group gets its first offset also in an empty queue.
+pub(super) const BEFORE_ALL: i64 = -1;
+
+/// A partition that copies a queue of the target to the source.
+pub(super) struct WayBack<'a> {
+    /// Name without the instance's namespace.
+    pub(super) topic: &'a str,
+    /// Queue that holds the copies.
+    pub(super) copies: TopicQueue,
+    pub(super) id: &'a PartitionId,
+    pub(super) partition: &'a Partition,
+}
+
+/// By the original queue.
+pub(super) type WaysBack<'a> = BTreeMap<TopicQueue, WayBack<'a>>;
+
+/// Partitions of these streams, by original queue. Leaves out streams with a filter: a message that is filtered out is
+/// consumed nowhere, so their copies prove nothing. `masters` are the brokers that have the originals.
+pub(super) fn ways_back<'a>(
+    view: &'a State,
+    streams: impl Iterator<Item = &'a Stream>,
+    masters: &[Arc<str>],
+) -> WaysBack<'a> {
+    let whole = streams.filter(|stream| stream.spec.rules.select_everything());
+    let partitions = whole.flat_map(|stream| {
+        let topic = stream.link.as_ref().map_or(stream.spec.target.topic.as_str(), |member| member.topic.as_str());
+        let partitions = view.partitions_of(stream.id);
+        partitions.filter(move |(id, partition)| can_be_consumed(id, partition, masters)).map(move |(id, partition)| {
+            let source = TopicQueue { topic: stream.spec.source.topic.clone(), queue: partition.source(id).queue_id() };
+            let copies = TopicQueue { topic: stream.spec.target.topic.clone(), queue: partition.target.clone() };
+            (source, WayBack { topic, copies, id, partition })
+        })
+    });
+    partitions.filter(|(_, back)| back.partition.fault.is_none()).collect()
+}
+
+impl WayBack<'_> {
+    /// Originals that a group has consumed. `None` if it has not started with their copies. Messages from before
+    /// copying started have no copy, so the range starts after them and the group has to consume them at the target.
+    pub(super) fn passed(&self, found: &Found, consumed: &Offsets) -> Option<Result<Range<i64>, String>> {
+        let end = found.get(self.id)?.get(consumed.get(&self.copies)?)?.clone().transpose()?;
+        let first =
+            self.partition.overlap().map(|_| BEFORE_ALL).or(self.partition.activations.first().map(|first| first.from));
+        Some(end.map(|end| first.unwrap_or(end)..end))
+    }
+
+    /// True if a group has consumed no original after those that it has passed. An end of 0 can mean that nothing is
+    /// certain, and messages that both instances had are consumed without copies.
+    pub(super) fn is_exact(&self, passed: &Range<i64>, consumed: &Offsets) -> bool {
+        (passed.end > 0 || consumed.get(&self.copies) == Some(&0))
+            && self.partition.overlap().is_none_or(|overlap| overlap.compared.end <= passed.end)
+    }
+}

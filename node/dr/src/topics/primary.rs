@@ -1,0 +1,158 @@
+//! Looks afresh at the primary of a link, for what the figures of its streams cannot show.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::link::Link;
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_core::topic::Endpoint;
+use causeway_replication::request_error::RequestError;
+use causeway_rocketmq::{Client, Error, Queue, TopicSettings};
+use causeway_runtime::connections::ClientPool;
+use futures::future::{join_all, try_join_all};
+use futures::{StreamExt as _, TryStreamExt as _};
+use tokio::time::timeout;
+
+use crate::links::routes::{Routes, Tables};
+use crate::links::scope::topics_at;
+use crate::links::{CONCURRENCY, client_with_masters};
+use crate::text::{counted, named};
+use crate::topics;
+
+/// A lost primary must not hold up the other checks.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Primary {
+    /// Topics for which a name server gives producers no queue.
+    pub closed: BTreeSet<String>,
+    /// Selected topics without a stream.
+    pub unfollowed: BTreeSet<String>,
+    /// Queues that nobody copies, by topic.
+    pub unread: BTreeMap<String, Unread>,
+    /// Open transactions in the link's topics; none if a broker does not tell.
+    pub transactions: Option<u64>,
+}
+
+/// Messages in queues that nobody copies.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Unread {
+    /// In queues that the stream has not found yet. No lag includes them.
+    pub unknown: u64,
+    /// In queues that cannot be read, whether or not it has found them.
+    pub unreadable: u64,
+}
+
+impl Primary {
+    /// Number of messages that no lag includes.
+    #[must_use]
+    pub fn uncounted(&self) -> u64 {
+        self.unread.values().map(|unread| unread.unknown).fold(0, u64::saturating_add)
+    }
+
+    /// Names the messages that cannot be copied until an operator acts.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<String> {
+        let found = || self.unread.iter().filter(|(_, unread)| unread.unreadable > 0);
+        let messages = found().map(|(_, unread)| unread.unreadable).reduce(u64::saturating_add)?;
+        let (topics, messages) = (named(found().map(|(topic, _)| topic)), counted(messages, "message"));
+        Some(format!("queues of {topics} cannot be read, and hold {messages} without a copy"))
+    }
+}
+
+/// Asks the name servers and the masters of the primary.
+///
+/// # Errors
+/// [`RequestError`] if a master does not answer.
+pub async fn look(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<Primary, RequestError> {
+    let why = format!("the brokers of {} did not answer within {} s", link.primary, TIMEOUT.as_secs());
+    timeout(TIMEOUT, ask(instances, view, link)).await.unwrap_or(Err(RequestError::new(ErrorCode::TimedOut, why)))
+}
+
+async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<Primary, RequestError> {
+    let (at, failed) = (&link.primary, |error| RequestError::at(&link.primary, &error));
+    let (client, masters) = client_with_masters(instances, at).await?;
+    let moved = topics_at(view, link, at);
+    let names = Vec::from_iter(moved.iter().cloned());
+    let (tables, routes, listed, transactions) = tokio::join!(
+        try_join_all(masters.iter().map(|master| client.topics_on(master, &names))),
+        Routes::read(&client, &names),
+        topics::look(instances, view, &link.spec, (at, link.standby())),
+        open_transactions(&client, &masters, &moved),
+    );
+    let tables: Tables = masters.into_iter().zip(tables.map_err(failed)?).collect();
+    let counts = futures::stream::iter(view.selected_streams_from(link, at)).map(|stream| async {
+        let topic = &stream.spec.source.topic;
+        let found = tables.iter().filter_map(|(broker, table)| Some((broker, table.get(topic)?)));
+        Ok((topic.clone(), unread(&client, view, stream, found).await?))
+    });
+    let unread = counts.buffered(CONCURRENCY).try_collect().await.map_err(failed)?;
+    let is_closed = |topic: &String| {
+        let mut shown = routes.listings.values().filter_map(|listing| listing.routes.get(topic.as_str()));
+        let is_passed_on = || {
+            view.links_at(&Endpoint { instance: at.clone(), topic: topic.clone() })
+                .iter()
+                .any(|(other, _)| other.is_closed(at))
+        };
+        shown.any(|route| route.writable_queues().is_empty()) && !is_passed_on()
+    };
+    let followed: BTreeSet<_> = view.streams_from(&link.spec.name, at).map(|stream| &stream.spec.source).collect();
+    let unfollowed = listed?.selected.into_iter().filter(|found| !followed.contains(&found.source));
+    Ok(Primary {
+        closed: moved.into_iter().filter(is_closed).collect(),
+        unfollowed: unfollowed.map(|found| found.topic).collect(),
+        unread,
+        transactions,
+    })
+}
+
+/// Number of undecided half messages for these topics; none if a broker does not tell all of them.
+pub async fn open_transactions(client: &Client, masters: &[Arc<str>], topics: &BTreeSet<String>) -> Option<u64> {
+    let answers = join_all(masters.iter().map(|master| client.open_transactions(master))).await;
+    let counts = answers.into_iter().map(|answer| {
+        let open = answer.ok()?.filter(|open| !open.is_cut_off)?;
+        Some(topics.iter().filter_map(|topic| open.by_topic.get(topic)).sum::<u64>())
+    });
+    counts.sum()
+}
+
+/// Counts the messages in those queues of a stream's topic that it does not know, or cannot read.
+pub(crate) async fn unread<'a>(
+    client: &Client,
+    view: &State,
+    stream: &Stream,
+    brokers: impl Iterator<Item = (&'a Arc<str>, &'a TopicSettings)>,
+) -> Result<Unread, Error> {
+    let partitions: BTreeMap<_, _> = view
+        .partitions_of(stream.id)
+        .filter(|(_, part)| !part.queue.is_replaced())
+        .map(|(id, part)| ((part.source_broker(id), id.source.queue), part))
+        .collect();
+    let mut unread = Unread::default();
+    // The lag of a stream without queues is unknown anyway.
+    for (broker, settings) in brokers.filter(|_| !partitions.is_empty()) {
+        for id in 0..settings.write_queues {
+            let partition = partitions.get(&(&**broker, id));
+            let is_known = partition.is_some_and(|partition| !partition.queue.phase.is_over());
+            let is_readable = id < settings.read_queues && settings.permission.is_readable();
+            if is_known && is_readable {
+                continue;
+            }
+            let queue = Queue { topic: stream.spec.source.topic.as_str().into(), broker: Arc::clone(broker), id };
+            let (first, end) = client.bounds_by_name(&queue).await?;
+            let copied =
+                partition.and_then(|partition| partition.checkpoint.as_ref()).map_or(0, |done| done.source_next);
+            let messages = u64::try_from(end.saturating_sub(first.max(copied))).unwrap_or(0);
+            if !is_known {
+                unread.unknown = unread.unknown.saturating_add(messages);
+            }
+            if !is_readable {
+                unread.unreadable = unread.unreadable.saturating_add(messages);
+            }
+        }
+    }
+    Ok(unread)
+}

@@ -1,0 +1,275 @@
+//! Notices a standby that has lost messages, and compares the topics of streams that wait for that.
+//!
+//! Each node does this for the streams whose first partition it owns. The state machine ignores a result that is
+//! outdated, so a second node does no harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use causeway_core::command::Command;
+use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
+use causeway_core::link::{Link, RecoveryCommand};
+use causeway_core::name::Name;
+use causeway_core::outcome::Outcome;
+use causeway_core::state::State;
+use causeway_core::stream::{DesiredState, SlaveReads, Stream};
+use causeway_core::topic::{Endpoint, QueueId};
+use causeway_replication::overlap::loss::shows_loss;
+use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
+use causeway_replication::ports::Queue as _;
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::{SourceQueue, queue_of};
+use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::losses::{Losses, wait_for_dispatch};
+use causeway_runtime::proposer::Proposer;
+use causeway_runtime::supervisor::recognition::recognise;
+use futures::StreamExt as _;
+use futures::future::try_join_all;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use crate::links::board::LinkBoard;
+use crate::links::liveness::{answering_brokers, is_silence};
+use crate::links::{CONCURRENCY, rounds};
+
+/// Time between two looks for streams that wait, and between two checks of a standby.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Number of streams per check, beside those with a fault. A loss in one leads to a check of all.
+const SAMPLE: usize = 2;
+
+/// Number of topics that a node reads concurrently.
+const READERS: usize = 8;
+
+/// Time for which a comparison waits for other links before it reports that.
+const CATCH_UP: Duration = Duration::from_secs(10);
+
+/// Dependencies of [`keep`].
+pub struct Refilling<P> {
+    pub proposer: P,
+    /// This node.
+    pub me: NodeId,
+    pub instances: Arc<ClientPool>,
+    pub board: Arc<LinkBoard>,
+    /// Time after which a stream that was stopped writes no more, also on a node that has not heard of it.
+    pub settle: Duration,
+}
+
+/// Runs until the node stops.
+pub async fn keep<P: Proposer + Sync>(refilling: Refilling<P>) {
+    let links = || {
+        let view = refilling.proposer.view();
+        view.links
+            .values()
+            .filter(|link| view.links_cooperate() && link.desired == DesiredState::Running)
+            .map(|link| link.id)
+            .collect()
+    };
+    let readers = Semaphore::new(READERS);
+    tokio::join!(
+        rounds::repeat(CHECK_INTERVAL, CONCURRENCY, links, |link, checks| refilling.check(link, checks)),
+        rounds::repeat(COMPARE_INTERVAL, CONCURRENCY, links, |link, seen| refilling.compare_all(link, seen, &readers)),
+    );
+}
+
+/// State of the checks of one link.
+#[derive(Default)]
+struct Checks {
+    round: usize,
+    /// The last loss of each instance after which all streams were checked.
+    complete: BTreeMap<Name, Timestamp>,
+}
+
+/// When this node first saw each [`Stream::comparing_since`].
+type Seen = BTreeMap<Timestamp, Instant>;
+
+impl<P: Proposer + Sync> Refilling<P> {
+    fn is_mine(&self, view: &State, stream: &Stream) -> bool {
+        view.partitions_of(stream.id).find_map(|(_, partition)| partition.owner) == Some(self.me)
+    }
+
+    async fn check(&self, id: LinkId, mut checks: Checks) -> Checks {
+        let view = self.proposer.view();
+        let Some(link) = view.link_by_id(id).filter(|link| !link.is_moving()) else { return checks };
+        for at in fillable(link) {
+            if let Err(RequestError { code, why }) = self.check_at(&view, link, at, &mut checks).await {
+                tracing::debug!(link = %link.spec.name, instance = %at, why, "failed to check for lost messages");
+                if code == ErrorCode::OtherBroker {
+                    // Clients refuse an emptied broker until it is recorded anew.
+                    let _recorded = recognise(&self.proposer, &self.instances, at.into(), None).await;
+                }
+            }
+        }
+        Checks { round: checks.round.wrapping_add(1), ..checks }
+    }
+
+    async fn check_at(&self, view: &State, link: &Link, at: &Name, checks: &mut Checks) -> Result<(), RequestError> {
+        let all =
+            Vec::from_iter(view.streams_of_link(&link.spec.name).filter(|stream| link.spec.selects_stream(stream)));
+        let own = Vec::from_iter(all.iter().copied().filter(|stream| self.is_mine(view, stream)));
+        let Some(first) = checks.round.wrapping_mul(SAMPLE).checked_rem(own.len()) else { return Ok(()) };
+        let has_fault = |stream: &&&Stream| {
+            open_partitions(view, stream).any(|(_, partition)| shows_loss(view, stream, partition, at))
+        };
+        let sample = Vec::from_iter(own.iter().skip(first).take(SAMPLE).chain(own.iter().find(has_fault)).copied());
+        let emptied_at = view.instances.get(at).and_then(|instance| instance.extensions.emptied_at);
+        if Losses::find(&self.instances, view, &sample, at).await?.streams.is_empty()
+            && checks.complete.get(at).copied() == emptied_at
+        {
+            return Ok(());
+        }
+        let losses = Losses::find(&self.instances, view, &all, at).await?;
+        let is_older =
+            |id: &StreamId| view.stream_by_id(*id).is_some_and(|stream| Some(stream.created_at) < emptied_at);
+        if losses.is_of_store || losses.streams.keys().any(is_older) {
+            losses.refill(&self.proposer, &self.instances, at).await?;
+        }
+        checks.complete.extend(emptied_at.map(|time| (at.clone(), time)));
+        Ok(())
+    }
+
+    async fn compare_all(&self, id: LinkId, mut seen: Seen, readers: &Semaphore) -> Seen {
+        let view = self.proposer.view();
+        let Some(link) = view.link_by_id(id) else { return seen };
+        let is_first = |stream: &&Stream| {
+            stream.is_of_link(&link.spec.name)
+                && stream.spec.source.instance == link.spec.source
+                && link.spec.selects_stream(stream)
+        };
+        let mut waiting =
+            Vec::from_iter(view.streams.values().filter(|stream| stream.comparing_since().is_some()).filter(is_first));
+        let times = BTreeSet::from_iter(
+            waiting.iter().filter_map(|stream| stream.comparing_since()).chain(link.extensions.reset_at),
+        );
+        seen = times.into_iter().map(|time| (time, seen.get(&time).copied().unwrap_or_else(Instant::now))).collect();
+        let has_settled = |stream: &Stream| {
+            stream.comparing_since().and_then(|time| seen.get(&time)).is_some_and(|at| at.elapsed() >= self.settle)
+        };
+        waiting
+            .retain(|stream| has_settled(stream) && self.is_mine(&view, stream) && pair(&view, link, stream).is_some());
+        let compared = async {
+            if waiting.is_empty() {
+                return Ok(());
+            }
+            // One request tells for all topics that an instance is away.
+            try_join_all(link.ends().map(|at| answering_brokers(&self.instances, &view, at))).await?;
+            let results = futures::stream::iter(waiting).map(|stream| self.compare_one(stream, readers));
+            results.buffer_unordered(4 * READERS).fold(Ok(()), async |all, one| all.and(one)).await
+        };
+        let failure = compared.await.err().map(|failure: RequestError| failure.why);
+        if self.board.note_comparison(id, failure.clone()).is_none()
+            && let Some(why) = failure
+        {
+            tracing::warn!(link = %link.spec.name, why, "failed to compare the topics of a link");
+        }
+        seen
+    }
+
+    /// Ends early if the result would be outdated.
+    async fn compare_one(&self, stream: &Stream, readers: &Semaphore) -> Result<(), RequestError> {
+        let mut views = self.proposer.watch();
+        let is_outdated = |view: &Arc<State>| {
+            view.streams
+                .get(&stream.spec.name)
+                .is_none_or(|now| (now.id, now.comparing_since()) != (stream.id, stream.comparing_since()))
+        };
+        let command = tokio::select! {
+        biased;
+        _ = views.wait_for(is_outdated) => None,
+        command = Box::pin(self.next_command(stream.id, readers)) => command?,
+        };
+        let Some(command) = command else { return Ok(()) };
+        let outcome = self.proposer.propose(Command::Recovery(command)).await;
+        if outcome.map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()))?
+            == (Outcome::Recorded { refused: 0 })
+        {
+            let lacking: u64 =
+                self.proposer.view().partitions_of(stream.id).map(|(_, partition)| partition.lacking()).sum();
+            tracing::info!(stream = %stream.spec.name, lacking, "the topics of a stream are compared");
+        }
+        Ok(())
+    }
+
+    /// The result of the comparison, or a command that has to precede it.
+    async fn next_command(&self, id: StreamId, readers: &Semaphore) -> Result<Option<RecoveryCommand>, RequestError> {
+        let view = self.proposer.view();
+        let Some((stream, link)) =
+            view.stream_by_id(id).and_then(|stream| Some((stream, view.link_of_stream(stream)?)))
+        else {
+            return Ok(None);
+        };
+        let Some(pair) = pair(&view, link, stream) else { return Ok(None) };
+        for at in fillable(link) {
+            let losses = Losses::find(&self.instances, &view, &pair, at).await?;
+            if !losses.streams.is_empty() {
+                return losses.refill(&self.proposer, &self.instances, at).await.map(|()| None);
+            }
+        }
+        // A failover may still deliver delayed messages that this standby has.
+        let is_moving = |end| {
+            view.links_at(end).iter().any(|(other, _)| other.id != link.id && other.undecided && other.is_moving())
+        };
+        if is_moving(&stream.spec.source) || is_moving(&stream.spec.target) {
+            return Err(RequestError::new(ErrorCode::Busy, "the failover of another link has to end first"));
+        }
+        for feeder in feeders(&view, link, stream) {
+            match self.wait_for(&view, feeder).await {
+                Err(failure) if is_silence(&failure) || failure.code == ErrorCode::TopicMissing => {
+                    return Ok(Some(RecoveryCommand::Compare { stream: feeder.id }));
+                }
+                caught_up => caught_up?,
+            }
+        }
+        // Messages that are stored and not readable would be copied again.
+        let brokers = BTreeSet::from_iter(
+            compared_queues(&view, &pair).into_iter().map(|(topic, queue)| (&topic.instance, queue.broker)),
+        );
+        try_join_all(brokers.iter().map(|(at, broker)| wait_for_dispatch(&self.instances, at, broker))).await?;
+        let _turn = readers.acquire().await;
+        Ok(Some(RecoveryCommand::Compared { streams: compare(self, &view, link, &pair).await? }))
+    }
+
+    /// Waits until a stream has copied what its source holds now.
+    async fn wait_for(&self, view: &State, stream: &Stream) -> Result<(), RequestError> {
+        let (source, target) = (&stream.spec.source, &stream.spec.target);
+        if view.partitions_of(stream.id).next().is_none() {
+            answering_brokers(&self.instances, view, &source.instance).await?;
+        }
+        let ends = open_partitions(view, stream).map(async |(id, partition)| {
+            self.open(source, &partition.source(id).queue_id()).await?.maximum().await.map(|end| (id, end))
+        });
+        let ends = try_join_all(ends).await?;
+        let is_through = |now: &Arc<State>| {
+            let next = |id| Some(now.partitions.get(id)?.checkpoint.as_ref()?.source_next);
+            view.partitions_of(stream.id).next().is_some() && ends.iter().all(|(id, end)| next(*id) >= Some(*end))
+        };
+        if timeout(CATCH_UP, self.proposer.watch().wait_for(is_through)).await.is_ok() {
+            return Ok(());
+        }
+        let why = format!(
+            "another link has to catch up from {} to {} in topic {}, or to be paused",
+            source.instance, target.instance, target.topic
+        );
+        Err(RequestError::new(ErrorCode::Busy, why))
+    }
+}
+
+impl<P> Topics for Refilling<P> {
+    type Queue = SourceQueue;
+
+    async fn open(&self, topic: &Endpoint, queue: &QueueId) -> Result<SourceQueue, RequestError> {
+        let client = self.instances.connect(&topic.instance, Purpose::Source(SlaveReads::Never)).await?;
+        Ok(SourceQueue::new(client, queue_of(&topic.topic, queue)))
+    }
+
+    async fn clock_ahead(&self, queue: &SourceQueue) -> i64 {
+        queue.client.clock_ahead(&queue.queue.broker).await.unwrap_or(0)
+    }
+}
+
+fn fillable(link: &Link) -> impl Iterator<Item = &Name> {
+    link.ends().into_iter().filter(|at| link.may_fill(at))
+}
