@@ -18,7 +18,7 @@ impl Kept {
     }
 
     /// Unique among all stored messages. Several groups may retry the same message.
-    pub(super) fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         match self.retried_by() {
             Some(_) => format!("{} {}", self.unique_key, self.topic),
             None => self.unique_key.clone(),
