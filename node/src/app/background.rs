@@ -107,7 +107,7 @@ impl Background {
         });
         if self.config.verification.messages_per_second > 0 {
             self.keep(table::VERIFICATION, |on| {
-                verification::keep(verification::OffsetSync {
+                verification::keep(verification::Keeping {
                     view: on.cluster.watch(),
                     me: on.config.node.id,
                     lease: on.lease,
