@@ -36,6 +36,7 @@
 //! | 6 | sites: `Site` |
 //! | 7 | progress of a long step: `ReportProgress`; protection after a loss: `Recovery` |
 //! | 7 | specs and records end in tagged extensions |
+//! | 8 | operations that end: `WithDeadline`, `Operation`; deleted topics and retired brokers: `Chore` |
 
 mod build;
 mod envelope;
@@ -60,11 +61,11 @@ use crate::compat::{InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, Us
 use crate::fault::{Fault, Resolution};
 use crate::ids::{ClusterId, Epoch, InstanceIdentity, LinkId, NodeId, SealingKeyId, StreamId, Timestamp};
 use crate::instance::InstanceSpec;
-use crate::link::{FoundTopic, GroupTopic, LinkSpec, RecoveryCommand};
+use crate::link::{ChoreCommand, FoundTopic, GroupTopic, LinkSpec, RecoveryCommand};
 use crate::name::Name;
 use crate::network::NetworkSpec;
 use crate::node::{JoinToken, MemberRole, NodeSpec, ProcessId};
-use crate::operation::{OperationKind, OperationStep};
+use crate::operation::{OperationCommand, OperationKind, OperationStep};
 use crate::partition::{PartitionId, RaisedFault};
 use crate::site::SiteCommand;
 use crate::stream::StreamSpec;
@@ -469,4 +470,11 @@ pub enum Command {
     },
     /// Fills or replaces the standby of a link.
     Recovery(RecoveryCommand),
+    /// Starts the switchover of a link or a site, with a deadline for each link.
+    WithDeadline {
+        seconds: u32,
+        begin: Box<Command>,
+    },
+    Operation(OperationCommand),
+    Chore(ChoreCommand),
 }

@@ -4,6 +4,7 @@
 //! discovered ([`Command::FollowTopic`](crate::command::Command::FollowTopic)) and is changed in the same log entry as
 //! the link, so that both always match. Otherwise it is a stream like any other, with checkpoints and faults.
 
+mod chores;
 mod recovery;
 mod roles;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::chores::{ChoreCommand, DeletedTopic};
 pub use self::recovery::{ComparedPartition, ComparedStream, RecoveryCommand};
 use crate::about::About;
 use crate::delivery::Delivery;
@@ -21,8 +23,7 @@ use crate::failover_rule::FailoverRule;
 use crate::ids::{LinkId, Timestamp};
 use crate::name::{MAXIMUM_NAME_BYTES, Name, plain};
 use crate::objective::Objective;
-use crate::operation::{Operation, OperationStep};
-use crate::outcome::SwitchRefusal;
+use crate::operation::{Operation, OperationStep, StopCause, Unfinished, Unopened};
 use crate::rate_limit::RateLimit;
 use crate::rules::Rules;
 use crate::settings_sync::SettingsSync;
@@ -238,10 +239,11 @@ impl LinkSpec {
         (&self.topics, self.delayed, &self.dead_letters) == (&other.topics, other.delayed, &other.dead_letters)
     }
 
-    /// Returns true if the link selects the topic of a stream. False for streams without a link.
+    /// Returns true if the link selects the topic of a stream. False for streams without a link, and for
+    /// those of deleted topics.
     #[must_use]
     pub fn selects_stream(&self, stream: &Stream) -> bool {
-        stream.link.as_ref().is_some_and(|member| self.selects(&member.topic))
+        !stream.extensions.is_deleted && stream.link.as_ref().is_some_and(|member| self.selects(&member.topic))
     }
 
     /// Options for a topic.
@@ -357,6 +359,17 @@ extensions! {
         711 => dropped_at: BTreeMap<Name, Timestamp>,
         /// Time of the failover that left the standby undecided.
         712 => lost_at: Option<Timestamp>,
+        /// Deadline of the latest switchover, in seconds after its start; none for the default.
+        801 => deadline_seconds: Option<u32>,
+        /// Set while the step `opening` may be given up.
+        802 => stopping: Option<StopCause>,
+        /// Set if the latest operation did not open its new primary.
+        803 => unfinished: Option<Unfinished>,
+        /// Read it with [`Link::unopened`].
+        804 => unopened: Option<Unopened>,
+        805 => deleted: SharedMap<String, DeletedTopic>,
+        /// By topic: a standby's messages from before this time are not copied back, because the primary gave them up.
+        806 => given_up: SharedMap<String, (Name, Timestamp)>,
     }
 }
 
@@ -456,12 +469,6 @@ impl Link {
             Some(OperationStep::Closing | OperationStep::Draining) => RateLimit::default(),
             _ => self.spec.rate_limit.clone(),
         }
-    }
-
-    /// The current operation, if it can still be aborted.
-    pub fn abortable(&self) -> Result<&Operation, SwitchRefusal> {
-        let operation = self.operation.as_ref().ok_or(SwitchRefusal::NotInProgress)?;
-        if operation.step == OperationStep::Opening { Err(SwitchRefusal::AlreadyOpening) } else { Ok(operation) }
     }
 }
 

@@ -13,12 +13,16 @@
 //! Brokers accept messages for closed topics from producers with cached routes. If an operator asks for it, access
 //! control denies sending to selected users ([`Link::fences`](crate::link::Link::fences)) until that instance is opened
 //! again.
+//!
+//! Every operation ends. The deadline of a switchover acts like an abort. Opening cannot be taken back blindly, because
+//! producers may have arrived. So both only let the driver [give that step up](OperationCommand::GiveUp).
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::Timestamp;
+use crate::ids::{LinkId, Timestamp};
 use crate::name::Name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,4 +93,52 @@ impl Operation {
     pub fn is_held_up(&self) -> bool {
         self.waits_for.is_some()
     }
+}
+
+/// Reason why an operation has to end before it is complete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum StopCause {
+    /// An operator aborted it.
+    Abort,
+    /// Its deadline has passed.
+    Deadline,
+}
+
+/// An operation that did not open its new primary.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unfinished {
+    /// As it was when it stopped.
+    pub operation: Operation,
+    pub cause: StopCause,
+    pub at: Timestamp,
+}
+
+/// A primary that an operation could not open completely. The link keeps trying.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unopened {
+    pub instance: Name,
+    pub why: String,
+    /// Masters whose topics were opened, and are not changed again.
+    pub opened: BTreeSet<String>,
+    /// True if producers can send to some broker.
+    pub is_usable: bool,
+}
+
+/// Commands that end operations. Each is ignored if the link has moved on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OperationCommand {
+    /// The deadline of the switchover that began then has passed.
+    Expire { link: LinkId, began: Timestamp },
+    /// Stops waiting in the step `opening` that started then.
+    ///
+    /// | opening | result |
+    /// |---|---|
+    /// | the old primary, or a usable new one | the step is done |
+    /// | an unusable one, in a switchover | a failover to the old primary |
+    /// | an unusable one, in a failover | the operation ends |
+    GiveUp { link: LinkId, since: Timestamp, rest: Unopened },
+    /// Reports a later attempt at an [`Unopened`] primary. No `rest` means that it is open.
+    Reopened { link: LinkId, version: u64, rest: Option<Unopened> },
 }

@@ -244,7 +244,7 @@ pub enum SwitchRefusal {
     #[error("already serves producers there")]
     AlreadyPrimary,
     /// Another operation is in progress.
-    #[error("is already being switched: wait until that is complete, or abort it")]
+    #[error("is already being switched: wait until that is complete, or end it with `causeway link abort`")]
     InProgress,
     /// Messages that exist only at the lost instance need a decision.
     #[error("needs a decision about messages that only the lost instance has: see `causeway link divergence`")]

@@ -83,7 +83,12 @@ pub struct Site {
 
 extensions! {
     SiteSpecExtensions {}
-    SiteExtensions {}
+    SiteExtensions {
+        /// Deadline of each link in the latest switchover, in seconds; none for the default.
+        801 => deadline_seconds: Option<u32>,
+        /// True if the latest operation was aborted.
+        802 => is_aborted: bool,
+    }
 }
 
 impl Site {
@@ -213,6 +218,8 @@ pub enum Obstacle {
     /// Somebody aborted or replaced the link's own operation.
     #[error("another command has changed the operation of link {0}: causeway audit list")]
     Diverted(Name),
+    #[error("link {0} missed its deadline, and was turned back: causeway link show {0}")]
+    Expired(Name),
 }
 
 /// Commands for sites. Those for an operation name the version of the site, so that they cannot reach a later one.

@@ -6,10 +6,13 @@
 //! Each file has one family of commands: [`instance`], [`broker`], [`stream`], [`link`], [`operation`], [`network`],
 //! [`partition`], [`source_queue`], [`progress`], [`group_offset`], [`node`], [`user`], [`secrets`], [`site`].
 //! Links that share topics are in [`topology`], [`reconnect`] and [`refill`].
+//! Deadlines and aborts are in [`ending`], deleted topics and retired brokers in [`chores`].
 //! The stored form is in [`snapshot`].
 
 mod broker;
 mod catalog;
+mod chores;
+mod ending;
 pub(crate) mod frozen;
 mod group_offset;
 mod instance;
@@ -49,6 +52,7 @@ use crate::link::Link;
 use crate::name::Name;
 use crate::network::Network;
 use crate::node::{JoinToken, Node};
+use crate::operation::StopCause;
 use crate::outcome::{Outcome, Refusal};
 use crate::partition::{Partition, PartitionId};
 use crate::shared_map::SharedMap;
@@ -208,7 +212,10 @@ impl State {
             Command::SkipUncopied { link, of, stretches, is_decided } => {
                 self.skip_uncopied((link, of), stretches, *is_decided, entry)
             }
-            Command::AbortOperation { link } => self.abort_operation(link, entry),
+            Command::AbortOperation { link } => self.stop_operation(link, StopCause::Abort, entry),
+            Command::WithDeadline { seconds, begin } => self.begin_with_deadline(begin, *seconds, entry),
+            Command::Operation(command) => self.end_operation(command, entry),
+            Command::Chore(command) => Ok(self.do_chore(command, entry)),
             Command::ReportProgress { link, since, progress } => Ok(self.report_progress(*link, *since, progress)),
             Command::CopyBack { link } => self.copy_back(link),
             Command::PutNetwork { spec, expected } => self.put_network(spec, *expected, entry),
@@ -317,6 +324,10 @@ impl Entry {
     /// all replicas agree.
     fn has_rule_versions(self) -> bool {
         self.version >= 5
+    }
+
+    fn has_deadlines(self) -> bool {
+        self.version >= ending::DEADLINES_SINCE
     }
 }
 

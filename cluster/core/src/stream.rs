@@ -246,6 +246,8 @@ extensions! {
     StreamSpecExtensions {}
     StreamExtensions {
         701 => comparing_since: Option<Timestamp>,
+        /// True while its link has the topic as deleted. It stays paused.
+        801 => is_deleted: bool,
     }
 }
 

@@ -296,7 +296,7 @@ fn a_switchover_runs_its_steps_and_then_copies_in_both_directions() {
     assert_eq!(replica.follow_back(), 0);
     replica.report(None);
     assert_eq!(replica.stands(), ("hohhot", Some(Opening)), "the way back begins before anybody can send there");
-    assert_eq!(replica.apply(Command::AbortOperation { link: name("dr") }), refused(SwitchRefusal::AlreadyOpening));
+    assert_eq!(replica.apply(Command::AbortOperation { link: name("dr") }), Outcome::Done);
     replica.report(None);
     assert_eq!(replica.stands(), ("hohhot", None));
     assert_eq!([replica.follow_back(), replica.follow_back()], [2, 0]);

@@ -12,7 +12,7 @@ use causeway_core::instance::InstanceSpec;
 use causeway_core::link::{Direction, FoundTopic, Link, LinkSpec, Pattern, Selection, TopicMapping};
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind::{self, Failover, Switchover};
-use causeway_core::operation::OperationStep;
+use causeway_core::operation::{OperationCommand, OperationStep, Unopened};
 use causeway_core::outcome::Outcome;
 use causeway_core::site::MoveState::{self, AlreadyThere, Blocked, Cancelled, Moved, Moving, Skipped, Waiting};
 use causeway_core::site::{Obstacle, Side, SiteCommand, SiteOperation, SiteRequest, SiteSpec};
@@ -307,4 +307,85 @@ fn links_of_a_site_stay_and_belong_to_no_other() {
     assert_eq!(replica.states(), [Moved; 4], "the summary stays");
     replica.state.cluster_version = 5;
     assert!(replica.state.to_snapshot().is_err(), "version 5 has no sites");
+}
+
+impl Replica {
+    fn expiry(&self, link: &str) -> Command {
+        let link = self.link(link);
+        Command::Operation(OperationCommand::Expire { link: link.id, began: link.operation.as_ref().unwrap().began })
+    }
+
+    fn give_up(&mut self, link: &str, is_usable: bool) {
+        let Link { id, primary, operation, .. } = self.link(link).clone();
+        let rest = Unopened { instance: primary, why: "away".to_owned(), opened: BTreeSet::new(), is_usable };
+        self.accept(Command::Operation(OperationCommand::GiveUp { link: id, since: operation.unwrap().since, rest }));
+    }
+}
+
+#[test]
+fn a_link_that_misses_its_deadline_blocks_its_stage_and_gets_a_new_deadline_when_it_is_retried() {
+    let mut replica = Replica::new();
+    replica.accept(replica.beginning(Switchover, Side::Away, BTreeMap::new(), "").with_deadline(Some(9)));
+    let expiry = replica.expiry("a");
+    replica.accept(expiry.clone());
+    replica.open("a b");
+    assert_eq!(replica.states(), [Blocked, Moved, Waiting, Waiting]);
+    assert_eq!(replica.operation().moves[0].obstacle, Some(Obstacle::Expired(name("a"))));
+    assert_eq!(replica.link("a").primary, name("qingdao"));
+    replica.accept(replica.retrying("a"));
+    // From a node that lags.
+    replica.accept(expiry);
+    replica.open("a");
+    assert_eq!(replica.states(), [Moved, Moved, Moving, Waiting]);
+    assert_eq!(replica.link("c").extensions.deadline_seconds, Some(9));
+}
+
+#[test]
+fn an_abort_ends_a_site_whose_links_cannot_be_opened() {
+    for (kind, steps, primary) in [(Switchover, 2, "qingdao"), (Failover, 0, "hohhot")] {
+        let mut replica = Replica::new();
+        replica.begin(kind, Side::Away);
+        ["a", "b"].repeat(steps).into_iter().for_each(|link| _ = replica.step(link));
+        replica.accept(Command::Site(SiteCommand::Abort { site: name("east"), version: replica.version() }));
+        assert!(replica.link("a").extensions.stopping.is_some());
+        replica.give_up("a", false);
+        replica.give_up("b", true);
+        assert_eq!(replica.states(), [Cancelled, Moved, Cancelled, Cancelled]);
+        assert!(replica.operation().ended.is_some());
+        assert_eq!(replica.link("a").primary, name(primary));
+    }
+}
+
+#[test]
+fn a_fence_is_remembered_until_the_last_broker_is_open() {
+    let mut replica = Replica::new();
+    let (link, to, fenced) = (name("a"), name("hohhot"), ["shop".to_owned()].into());
+    replica.accept(Command::BeginOperation {
+        link,
+        kind: Switchover,
+        to,
+        route_seconds: 0,
+        lost_seconds: None,
+        fenced,
+    });
+    replica.step("a");
+    replica.accept(replica.expiry("a"));
+    replica.give_up("a", true);
+    let Link { id, version, operation, .. } = replica.link("a").clone();
+    assert_eq!(operation, None);
+    for (version, fences) in [(version - 1, 1), (version, 0)] {
+        replica.accept(Command::Operation(OperationCommand::Reopened { link: id, version, rest: None }));
+        assert_eq!(replica.link("a").fences.len(), fences);
+    }
+}
+
+#[test]
+fn an_abort_in_a_log_of_version_7_is_applied_as_it_was() {
+    let mut replica = Replica::new();
+    replica.by_hand("a", Switchover);
+    let (before, command) = (replica.link("a").extensions.clone(), Command::AbortOperation { link: name("a") });
+    let abort = Envelope { version: 7, request: 0, at: Timestamp(0), command };
+    assert!(matches!(replica.state.apply(98, &abort), Outcome::Changed(_)));
+    assert!(matches!(replica.state.apply(99, &abort), Outcome::Refused(_)));
+    assert_eq!(replica.link("a").extensions, before);
 }

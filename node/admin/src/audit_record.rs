@@ -117,6 +117,13 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         AuditedChange::put(["link.create", "link.change"], &spec.name, before, of_link(spec))
     };
     match command {
+        Command::WithDeadline { seconds, begin } => {
+            let mut change = describe(view, begin);
+            if let Value::Object(after) = &mut change.after {
+                after.insert("deadline_seconds".to_owned(), json!(seconds));
+            }
+            change
+        }
         Command::Site(command) => site::describe(view, command),
         Command::Bus(command) => bus::describe(view, command),
         Command::Recovery(RecoveryCommand::Refill { link }) => {
@@ -285,6 +292,8 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         | Command::ReportStep { .. }
         | Command::ReportProgress { .. }
         | Command::Recovery(_)
+        | Command::Operation(_)
+        | Command::Chore(_)
         | Command::NoteQueues { .. }
         | Command::NoteGroupOffsets { .. }
         | Command::Note

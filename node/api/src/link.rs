@@ -19,11 +19,11 @@ use causeway_core::stream::{DesiredState, FilterAt};
 use causeway_core::topic::StartPosition;
 use serde::{Deserialize, Deserializer, Serialize};
 
-pub use self::findings::{Divergence, DivergentQueue, GroupList, GroupView};
+pub use self::findings::{Divergence, DivergentQueue, Exposure, ExposurePoint, GroupList, GroupView};
 use crate::about::AboutSettings;
 use crate::failover_rule::FailoverRuleSettings;
 use crate::objective::ObjectiveSettings;
-use crate::operation::OperationView;
+use crate::operation::{OperationView, UnfinishedView, UnopenedView};
 use crate::rate_limit::RateLimitSettings;
 use crate::status::ConditionView;
 pub(crate) use crate::stream::{FilterSettings, RunSettings, is_default};
@@ -329,6 +329,12 @@ pub struct LinkView {
     /// The switchover or failover that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<OperationView>,
+    /// The latest operation, if it stopped before it had opened its new primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfinished: Option<UnfinishedView>,
+    /// Set while a part of the primary may still be closed after an operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unopened: Option<UnopenedView>,
     /// Users that access control keeps from sending to topics of the link, by the instance that producers left.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fences: BTreeMap<Name, BTreeSet<String>>,
@@ -340,6 +346,9 @@ pub struct LinkView {
     /// Topics that have a stream and do not exist any more; their copies stay as they are.
     #[serde(default, skip_serializing_if = "is_default")]
     pub gone: BTreeSet<String>,
+    /// Topics that were deleted before they were copied to their end, with the number of messages known to be missing.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deleted_uncopied: BTreeMap<String, u64>,
     /// Number of settings of topics and consumer groups that differed at the standby when the node that answers looked
     /// last; none before it has looked.
     pub differences: Option<usize>,
@@ -367,26 +376,6 @@ pub struct LinkFigures {
     pub rpo_seconds: Option<f64>,
     /// Copies written a second.
     pub copied_messages_per_second: Option<f64>,
-}
-
-/// Data that a loss would have cost, as `GET /v1/links/NAME/exposure` shows it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Exposure {
-    /// The link.
-    pub link: Name,
-    /// One for each minute that the node saw of the last day, the oldest first.
-    pub points: Vec<ExposurePoint>,
-}
-
-/// A minute of a link.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ExposurePoint {
-    /// When it was looked for the last time.
-    pub at: Timestamp,
-    /// Age of what would have been lost, in seconds, at worst; none where that was not known at some moment.
-    pub rpo_seconds: Option<f64>,
 }
 
 impl LinkView {
@@ -448,6 +437,9 @@ impl LinkView {
             both_ways_since: link.both_ways_since,
             undecided: link.undecided,
             operation: OperationView::of(link),
+            unfinished: UnfinishedView::of(link),
+            unopened: UnopenedView::of(link),
+            deleted_uncopied: findings::deleted_uncopied(link),
             fences: link.fences.clone(),
             figures,
             left_out: BTreeMap::new(),

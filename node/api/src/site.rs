@@ -157,6 +157,10 @@ pub struct MoveSiteQuery {
     /// where all clients of all links follow, otherwise 60.
     #[serde(default)]
     pub route_seconds: Option<u32>,
+    /// Time after which a switchover that has not opened the standby reopens the primary, in seconds, at most 86,400.
+    /// If it is left out: 120, plus twice `route_seconds`, plus 1 for every 5 topics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_seconds: Option<u32>,
     /// Of a failover: time for which it waits for the links of a stage, in seconds, 1 to 3,600.
     #[serde(default = "usual_stage_seconds")]
     pub stage_seconds: u32,
@@ -208,6 +212,9 @@ pub struct SitePlan {
     pub to: Side,
     /// Of a switchover: time for which producers may use old routes, in seconds.
     pub route_seconds: u32,
+    /// Of a switchover: time after which a link turns back, in seconds from its own start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_seconds: Option<u32>,
     /// Of a failover: time for which it waits for the links of a stage, in seconds.
     pub stage_seconds: u32,
     /// Of a failover: also where an instance that is left still answers.

@@ -1,9 +1,11 @@
 //! Switchovers and failovers.
 //!
 //! The [`driver`] carries out their steps: `opening` and closing topics, [`draining`], and `deliver` for delayed
-//! messages.
+//! messages. A switchover has a [`deadline`], and `unopened` opens the brokers that an operation had to leave.
 
+pub mod deadline;
 mod deliver;
 pub mod draining;
 pub mod driver;
 mod opening;
+mod unopened;

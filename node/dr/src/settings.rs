@@ -252,9 +252,10 @@ async fn compare(ends: &Ends, view: &State, link: &Link, board: &LinkBoard) -> R
     let streams: Vec<_> = view.selected_streams_from(link, primary).collect();
     let partitions = || streams.iter().flat_map(|stream| view.partitions_of(stream.id));
     let is_there = |broker: &str| ends.target_brokers.iter().any(|there| **there == *broker);
-    if let Some((_, partition)) = partitions().find(|(_, partition)| !is_there(&partition.target.broker)) {
+    if let Some(broker) = partitions().map(|(_, partition)| &partition.target.broker).find(|name| !is_there(name)) {
         // Its share of the queues would seem to be missing.
-        let why = format!("broker {} of {standby} is down: no master registered", partition.target.broker);
+        let advice = crate::moves::driver::if_gone(link, standby, broker);
+        let why = format!("broker {broker} of {standby} is down: no master registered; {advice}");
         return Err(RequestError { code: ErrorCode::Unreachable, why });
     }
     let names = |at_primary: bool| {

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | D1 | a switchover closes nothing while the standby has been unfit since it began |
 //! | D2 | it makes the standby the primary only when the old one is closed and copied to its end |
-//! | D3 | when a move ends, the old primary is closed, and no name server shows a closed topic at the new one |
+//! | D3 | when a move is complete, the old primary is closed, and no name server shows a closed topic at the new one |
 //! | D4 | every move ends once the faults do |
 //! | D5 | an instance with a broker that answers is never taken for lost |
 
@@ -55,6 +55,7 @@ fn no_move_breaks_an_invariant() {
         "Full",
         "takeover",
         "abort",
+        "deadline",
         "failover",
         "repair",
         "could not take over",

@@ -5,8 +5,9 @@
 //! replies.
 //!
 //! [`sync`] creates a stream for each topic, within the limit of [`size`]. [`primary`] finds messages that no stream
-//! knows of. [`refill`] notices lost messages, and compares topics.
+//! knows of. [`refill`] notices lost messages, and compares topics. [`chores`] notices deleted topics.
 
+pub mod chores;
 pub mod primary;
 pub mod refill;
 pub mod size;

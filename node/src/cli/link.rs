@@ -52,10 +52,11 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
             &link_drift::Users { with_users, without_tls, acl_file },
             change.dry_run,
         ),
-        LinkCommand::Switchover { name, to, route_seconds, fence_users, no_wait, change } => {
+        LinkCommand::Switchover { name, to, route_seconds, deadline_seconds, fence_users, no_wait, change } => {
             let (to, users) = (segment(&to), segment(&fence_users));
             let wait = route_seconds.map(|seconds| format!("&route_seconds={seconds}")).unwrap_or_default();
-            let parts = format!("to={to}{wait}&fence_users={users}");
+            let deadline = deadline_seconds.map(|seconds| format!("&deadline_seconds={seconds}")).unwrap_or_default();
+            let parts = format!("to={to}{wait}{deadline}&fence_users={users}");
             link_operation::begin(session, &name, ("switchover", &parts), change.dry_run, !no_wait)
         }
         LinkCommand::Failover { name, to, force, no_wait, change } => {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use causeway_api::link::{Divergence, DivergentQueue, LinkView};
 use causeway_api::operation::OperationView;
+use causeway_core::error_code::ErrorCode;
 use causeway_core::format::{counted, time};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
@@ -42,8 +43,19 @@ pub fn begin(
         return Ok(Exit::Done);
     }
     let link: LinkView = session.api.read(&answer)?;
-    let to = link.operation.map_or(link.primary, |operation| operation.to);
-    if waits { follow(session, name, &to) } else { reported(session, name) }
+    // An abort asks for the old primary, also if the new one is being opened.
+    let is_abort = verb == "abort";
+    let to = match link.operation {
+        Some(OperationView { deadline: Some(_), to, .. }) if is_abort => {
+            if to == link.source {
+                link.target
+            } else {
+                link.source
+            }
+        }
+        operation => operation.map_or(link.primary, |operation| operation.to),
+    };
+    if waits { follow(session, name, &to, is_abort) } else { reported(session, name) }
 }
 
 fn reported(session: &mut Session, name: &str) -> Result<Exit, Failure> {
@@ -52,8 +64,8 @@ fn reported(session: &mut Session, name: &str) -> Result<Exit, Failure> {
 }
 
 /// Shows each step until producers can continue. Ctrl-C ends only the display, not the operation. Fails if the
-/// operation was aborted.
-fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure> {
+/// operation was turned back.
+fn follow(session: &mut Session, name: &str, to: &Name, is_abort: bool) -> Result<Exit, Failure> {
     let runtime = interrupt::runtime()?;
     runtime.block_on(async {
         let mut signals = interrupt::signals()?;
@@ -69,8 +81,7 @@ fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure>
             let next = asked + INTERVAL.max(asked.elapsed().saturating_mul(2));
             let link: LinkView = session.api.read(&answer)?;
             let Some(operation) = &link.operation else {
-                session.screen.line(format!("{} takes producers", link.primary));
-                return Ok(if link.primary == *to { Exit::Done } else { Exit::Failed });
+                return ended(session, link, to, is_abort);
             };
             let now = line(operation);
             if now != reported {
@@ -79,8 +90,7 @@ fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure>
             }
             let is_open = matches!(operation.step, OperationStep::Delivering | OperationStep::Closing);
             if operation.kind == OperationKind::Failover && is_open {
-                session.screen.line(format!("{} takes producers; the rest is done when it can be", link.primary));
-                return Ok(Exit::Done);
+                return ended(session, link, to, is_abort);
             }
             if session.screen.closed() || timeout_at(next, signals.asked()).await.is_ok() {
                 session.screen.remark(format!("it goes on; how far it is: causeway link show {name}"));
@@ -88,6 +98,31 @@ fn follow(session: &mut Session, name: &str, to: &Name) -> Result<Exit, Failure>
             }
         }
     })
+}
+
+/// Shows where producers can send. Fails unless that is `to`.
+fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Result<Exit, Failure> {
+    let LinkView { name, primary, operation, unfinished, unopened, .. } = link;
+    let is_usable = unopened.as_ref().is_none_or(|rest| rest.usable);
+    if is_usable {
+        session.screen.line(match operation {
+            Some(_) => format!("{primary} takes producers; the rest is done when it can be"),
+            None => format!("{primary} takes producers"),
+        });
+    }
+    if let Some(rest) = unopened {
+        session.screen.line(rest.why);
+    }
+    if primary == *to && (is_usable || is_abort) {
+        return Ok(Exit::Done);
+    }
+    let (why, advice) = match unfinished {
+        Some(unfinished) => (unfinished.why, unfinished.advice),
+        None => {
+            (format!("producers are at {primary}, not at {to}"), format!("causeway link switchover {name} --to {to}"))
+        }
+    };
+    Err(Failure::new(ErrorCode::CannotSwitch, why).advise(advice))
 }
 
 /// Shows the messages that only one instance contains.
@@ -161,6 +196,8 @@ mod tests {
             since: Timestamp(0),
             waits_for: Some("producers still send".to_owned()),
             lost_seconds: None,
+            deadline: None,
+            advice: None,
         };
         assert_eq!(line(&operation), "switchover to hohhot, draining: producers still send");
         (operation.kind, operation.waits_for, operation.lost_seconds) = (OperationKind::Failover, None, Some(3));

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::Duration;
 
+use causeway_api::link::LinkView;
 use causeway_api::partition::{RetiredQueue, RetiredQueues};
 use causeway_api::{PartitionView, StreamView};
 use causeway_core::error_code::ErrorCode;
@@ -26,6 +27,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
 use crate::cli::link::{path, streams};
 use crate::cli::retired_queues::request;
+use crate::cli::stream_text::{effects, query};
 use crate::cli::table::{Cell, Column, Table, Tone};
 
 /// Maximum number of queues that a request names.
@@ -58,7 +60,18 @@ struct Results {
 /// [`Failure`] if nothing was tried.
 pub fn execute(session: &mut Session, arguments: &RetireLinkQueuesArguments) -> Result<Exit, Failure> {
     let RetireLinkQueuesArguments { name, yes, change, .. } = arguments;
-    let plan = plan(session, chosen(session, arguments)?)?;
+    let chosen = match chosen(session, arguments) {
+        Err(failure) if failure.has(ErrorCode::NoSuchPartition) || failure.has(ErrorCode::NoSuchInstance) => {
+            if !names_standby(session, arguments)? {
+                return Err(failure);
+            }
+            let answer =
+                session.api.post(&format!("{}:refill{}", path(name), query(change.dry_run)), None::<&Value>)?;
+            return effects(session, &answer);
+        }
+        chosen => chosen?,
+    };
+    let plan = plan(session, chosen)?;
     if session.format != Format::Json && !plan.done.is_empty() {
         session.screen.table(&table(&plan.done));
     }
@@ -120,6 +133,26 @@ fn chosen(session: &Session, arguments: &RetireLinkQueuesArguments) -> Result<Ve
         return Err(Failure::usage(message));
     }
     Ok(chosen)
+}
+
+/// True if all named brokers take copies at the standby. Before the first move, nothing is copied from them, and the
+/// remaining brokers only need their messages.
+fn names_standby(session: &Session, arguments: &RetireLinkQueuesArguments) -> Result<bool, Failure> {
+    let RetireLinkQueuesArguments { name, brokers, queues, from, .. } = arguments;
+    let link: LinkView = session.api.read(&session.api.get(&path(name))?)?;
+    let mut unseen = BTreeSet::from_iter(brokers);
+    let is_asked = |at: &String| at != link.primary.as_str() && from.as_ref().is_none_or(|from| from == at);
+    for stream in streams(session, name)?.iter().filter(|stream| queues.is_empty() && is_asked(&stream.target.instance))
+    {
+        let partitions = format!("/v1/streams/{}/partitions", segment(stream.name.as_str()));
+        for item in patiently(|| session.api.list(&partitions))? {
+            let PartitionView { target, .. } = session.api.read(&item)?;
+            if unseen.remove(&target.broker) && unseen.is_empty() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// True if a typed queue means this one. A queue stands for all its lanes.

@@ -105,6 +105,17 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
         rows.push(("undecided", format!("messages that only {other} has since a failover; action needed: {decide}")));
     }
     rows.extend(link.operation.as_ref().map(|operation| ("operation", link_operation::line(operation))));
+    if let Some(operation) = &link.operation {
+        rows.extend(operation.deadline.map(|at| ("deadline", time(at))));
+        rows.extend(operation.advice.clone().map(|advice| ("next", advice)));
+    }
+    if let Some(last) = &link.unfinished {
+        rows.push(("last move", format!("{}: {}; {}", time(last.at), last.why, last.advice)));
+    }
+    rows.extend(link.unopened.as_ref().map(|rest| ("warning", rest.why.clone())));
+    rows.extend(link.deleted_uncopied.iter().take(most).map(|(topic, count)| {
+        ("warning", format!("{topic} was deleted with at least {} not copied", counted(*count, "message")))
+    }));
     rows.extend(link.fences.iter().map(|(instance, users)| {
         let users = users.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         ("fence", format!("{users} may not send to {instance} until producers come back"))

@@ -2,6 +2,7 @@
 
 mod buses;
 mod chart;
+mod chores;
 mod console;
 mod estate;
 mod eventbridge;

@@ -46,6 +46,15 @@ impl Command {
         }
     }
 
+    /// Adds a deadline to the start of a switchover.
+    #[must_use]
+    pub fn with_deadline(self, seconds: Option<u32>) -> Self {
+        match seconds {
+            Some(seconds) => Self::WithDeadline { seconds, begin: Box::new(self) },
+            None => self,
+        }
+    }
+
     /// Builds as many commands as necessary, so that none is too large.
     #[must_use]
     pub fn note_group_offsets(node: NodeId, all: impl IntoIterator<Item = GroupOffsets>) -> Vec<Self> {

@@ -3,7 +3,8 @@
 use super::{CopyDirection, Direction, Link, TopicMapping};
 use crate::ids::Timestamp;
 use crate::name::Name;
-use crate::operation::{OperationKind, OperationStep};
+use crate::operation::{Operation, OperationKind, OperationStep, Unopened};
+use crate::outcome::SwitchRefusal;
 use crate::stream::{CLOCK_MARGIN_MILLISECONDS, DesiredState};
 
 impl Link {
@@ -66,6 +67,27 @@ impl Link {
         self.operation.as_ref().is_some_and(|operation| {
             (operation.kind, operation.step) != (OperationKind::Failover, OperationStep::Closing)
         })
+    }
+
+    /// The current operation, if it can still be taken back at once.
+    pub fn abortable(&self) -> Result<&Operation, SwitchRefusal> {
+        let operation = self.operation.as_ref().ok_or(SwitchRefusal::NotInProgress)?;
+        if operation.step == OperationStep::Opening { Err(SwitchRefusal::AlreadyOpening) } else { Ok(operation) }
+    }
+
+    /// The current switchover, unless it reopens the old primary.
+    #[must_use]
+    pub fn advancing_switchover(&self) -> Option<&Operation> {
+        self.operation.as_ref().filter(|operation| {
+            operation.kind == OperationKind::Switchover
+                && (operation.step != OperationStep::Opening || self.extensions.moved_at == Some(operation.since))
+        })
+    }
+
+    /// Set while a part of the primary may still be closed or fenced after an operation.
+    #[must_use]
+    pub fn unopened(&self) -> Option<&Unopened> {
+        self.extensions.unopened.as_ref().filter(|rest| rest.instance == self.primary)
     }
 
     /// True if it is one-way, and its standby gets every message unchanged and under the same topic name.

@@ -12,6 +12,7 @@ use crate::link::{
 use crate::name::Name;
 use crate::outcome::{Limit, Outcome, Refusal, SwitchRefusal};
 use crate::stream::{DesiredState, LinkMember, Stream, StreamSpec};
+use crate::topic::StartPosition;
 
 impl State {
     pub fn streams_of_link<'a>(&'a self, link: &'a Name) -> impl Iterator<Item = &'a Stream> {
@@ -46,7 +47,8 @@ impl State {
         if present.spec == *spec {
             return Ok(Outcome::Changed(present.version));
         }
-        if !present.spec.selects_like(spec) {
+        // A failover may wait for its lost instance for weeks.
+        if !present.spec.selects_like(spec) && (present.is_moving() || !entry.has_deadlines()) {
             expect_idle(&present)?;
         }
         let link = Link {
@@ -166,7 +168,7 @@ impl State {
         for stream in members {
             match self.streams.get_mut(&stream) {
                 Some(kept) if keep_streams && kept.comparing_since().is_none() => {
-                    kept.link = None;
+                    (kept.link, kept.extensions.is_deleted) = (None, false);
                     let id = kept.id;
                     self.forget_group_offsets(id);
                 }
@@ -215,7 +217,7 @@ impl State {
         };
         let link = self.link_by_id(id).filter(|link| link.spec.selects(&found.topic)).filter(connects);
         let Some(link) = link.cloned() else { return Ok(Outcome::Done) };
-        if self.link_stream(&link, &found.source).is_some() {
+        if self.link_stream(&link, &found.source).is_some() || link.extensions.deleted.contains_key(&found.topic) {
             return Ok(Outcome::Done);
         }
         let name =
@@ -234,7 +236,11 @@ impl State {
         let since = opposite.and_then(Stream::comparing_since).or(link.extensions.reset_at.filter(|_| may_overlap));
         let (since, mut spec) = (since.filter(|_| !is_delay_topic(&found.topic)), link.stream(name, found));
         if since.is_some() {
-            spec.start = link.start();
+            let from = &found.source.instance;
+            spec.start = match link.extensions.given_up.get(&found.topic) {
+                Some((standby, until)) if standby == from && link.is_closed(from) => StartPosition::Timestamp(until.0),
+                _ => link.start(),
+            };
         }
         let name = spec.name.clone();
         let created = self.begin_stream(spec, Some(member), link.desired_from(&found.source.instance), entry)?;

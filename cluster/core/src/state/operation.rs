@@ -76,7 +76,9 @@ impl State {
     ) -> Result<Outcome, Refusal> {
         let mut link = self.expect_switchable(name, kind, to)?.clone();
         if kind == OperationKind::Switchover && !fenced.is_empty() {
-            link.fences.insert(link.primary.clone(), fenced.clone());
+            // An earlier fence may still stand at a broker that was away.
+            let earlier = link.fences.remove(&link.primary).filter(|_| entry.has_deadlines()).unwrap_or_default();
+            link.fences.insert(link.primary.clone(), fenced | &earlier);
         }
         self.switch(&link, (kind, to), (route_seconds, lost_seconds), entry)
     }
@@ -97,6 +99,7 @@ impl State {
         let (began, waits_for) = (since, None);
         let operation = Operation { kind, to: to.clone(), step, began, since, route_seconds, lost_seconds, waits_for };
         let mut link = Link { operation: Some(operation), ..before.clone() };
+        (link.extensions.deadline_seconds, link.extensions.unfinished, link.extensions.unopened) = (None, None, None);
         if kind == OperationKind::Failover {
             if self.links_cooperate() {
                 self.lead(before, &before.primary, kind, entry);
@@ -279,6 +282,10 @@ impl State {
 
     pub(super) fn keep_link(&mut self, mut link: Link, now: Timestamp) -> Outcome {
         link.extensions.progress = None;
+        let step = |link: &Link| link.operation.as_ref().map(|operation| operation.since);
+        if self.links.get(&link.spec.name).and_then(step) != step(&link) {
+            link.extensions.stopping = None;
+        }
         let version = link.version.saturating_add(1);
         self.links.insert(link.spec.name.clone(), Link { version, changed_at: now, ..link });
         Outcome::Changed(version)

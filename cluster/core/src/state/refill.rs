@@ -76,8 +76,10 @@ impl State {
 
     fn brokers_of_stream<'a>(&'a self, stream: &Stream, at: &Name) -> impl Iterator<Item = &'a str> + use<'a> {
         let is_source = stream.spec.source.instance == *at;
-        let used =
-            self.partitions_of(stream.id).filter(move |(_, partition)| !is_source || !partition.queue.phase.is_over());
+        let retired = if is_source || !self.has_deadlines() { BTreeSet::new() } else { self.retired_targets(stream) };
+        let used = self.partitions_of(stream.id).filter(move |(_, partition)| {
+            if is_source { !partition.queue.phase.is_over() } else { !retired.contains(&partition.target) }
+        });
         used.map(move |(id, partition)| if is_source { partition.source_broker(id) } else { &partition.target.broker })
     }
 
@@ -96,7 +98,7 @@ impl State {
 
     /// Resets these topics in all links of the instance. Links that move producers need their streams, so the loss has
     /// to be reported again afterwards.
-    fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
+    pub(super) fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
         let before = self.clone();
         let stale = before.stale_streams(at, streams.iter().filter_map(|id| before.stream_by_id(*id)));
         if before.any_is_moving(&stale) {
@@ -125,7 +127,8 @@ impl State {
     }
 
     fn reset_stream(&mut self, link: &mut Link, stream: &Stream) {
-        if let Some(member) = stream.link.as_ref().filter(|_| !stream.keeps_delayed()) {
+        if let Some(member) = stream.link.as_ref().filter(|_| !stream.keeps_delayed() && !stream.extensions.is_deleted)
+        {
             link.extensions.pending.insert(member.topic.clone(), ());
             for at in [&stream.spec.source.instance, &stream.spec.target.instance]
                 .into_iter()

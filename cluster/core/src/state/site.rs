@@ -6,7 +6,7 @@ use super::{Entry, State, expect_version, later};
 use crate::audit::{Change, Request};
 use crate::link::Link;
 use crate::name::Name;
-use crate::operation::{Operation, OperationKind, OperationStep};
+use crate::operation::{Operation, OperationKind, OperationStep, StopCause};
 use crate::outcome::{Outcome, Refusal, ShapeRefusal, SiteRefusal};
 use crate::partition::Partition;
 use crate::site::{LinkMove, MoveAction, MoveState, Obstacle, Site, SiteCommand, SiteOperation, SiteRequest, SiteSpec};
@@ -34,7 +34,10 @@ impl State {
                 let version = version.saturating_add(1);
                 let operation =
                     SiteOperation { request: request.clone(), began: entry.at, ended: None, stage: 1, moves };
-                self.sites.entry(site.clone()).and_modify(|site| site.version = version);
+                self.sites.entry(site.clone()).and_modify(|site| {
+                    site.version = version;
+                    (site.extensions.deadline_seconds, site.extensions.is_aborted) = (None, false);
+                });
                 self.keep_operation(site, operation);
                 Ok(Outcome::Changed(version))
             }
@@ -45,8 +48,11 @@ impl State {
                 for one in operation.moves.iter_mut().filter(|one| !one.state.is_final()) {
                     if self.take_back(one, entry) {
                         one.state = MoveState::Cancelled;
+                    } else if entry.has_deadlines() {
+                        let _stopping = self.stop_operation(&one.link, StopCause::Abort, entry);
                     }
                 }
+                self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = entry.has_deadlines());
                 Ok(self.keep_operation(site, operation))
             }
             SiteCommand::EndWait { site, version, stage } => {
@@ -192,7 +198,9 @@ impl State {
 
     /// Aborts the switchover of a moving link. False if the link keeps moving, because it is being opened.
     fn take_back(&mut self, one: &LinkMove, entry: Entry) -> bool {
-        one.state != MoveState::Moving || self.abort_operation(&one.link, entry).is_ok()
+        let is_abortable = self.links.get(&one.link).is_some_and(|link| link.abortable().is_ok());
+        one.state != MoveState::Moving
+            || (is_abortable && self.stop_operation(&one.link, StopCause::Abort, entry).is_ok())
     }
 
     fn keep_operation(&mut self, site: &Name, operation: SiteOperation) -> Outcome {
@@ -223,6 +231,10 @@ impl State {
                 }
                 operation.stage = operation.stage.saturating_add(1);
             }
+            if self.sites.get(&site).is_some_and(|site| site.extensions.is_aborted) {
+                let blocked = operation.moves.iter_mut().filter(|one| one.state == MoveState::Blocked);
+                blocked.for_each(|one| one.state = MoveState::Cancelled);
+            }
             if operation.pending().next().is_none() {
                 operation.ended = Some(later(operation.began, entry.at));
             }
@@ -243,7 +255,11 @@ impl State {
             one.opened = Some(later(one.began.unwrap_or_default(), entry.at));
         } else if own.is_none() && one.state == MoveState::Moving {
             one.began = None;
-            one.block(Obstacle::Diverted(one.link.clone()));
+            one.block(match link.extensions.unfinished.as_ref().map(|unfinished| unfinished.cause) {
+                Some(StopCause::Deadline) => Obstacle::Expired(one.link.clone()),
+                _ if link.primary == one.to && link.unopened().is_some() => Obstacle::NoAnswer(one.to.clone()),
+                _ => Obstacle::Diverted(one.link.clone()),
+            });
         }
     }
 
@@ -268,7 +284,7 @@ impl State {
             }
             MoveAction::Join => None,
             MoveAction::TurnBack => {
-                self.abort_operation(&one.link, entry).map_err(|_| diverted())?;
+                self.stop_operation(&one.link, StopCause::Abort, entry).map_err(|_| diverted())?;
                 Some("link.abort".to_owned())
             }
             MoveAction::Begin => {
@@ -277,6 +293,8 @@ impl State {
                 let lost = one.lost_seconds.map(|seconds| seconds.saturating_add(waited));
                 let (goal, times) = ((request.kind, &one.to), (request.route_seconds, lost));
                 self.begin_operation(&one.link, goal, times, &BTreeSet::new(), entry).map_err(|_| diverted())?;
+                let deadline = self.sites.get(site).and_then(|site| site.extensions.deadline_seconds);
+                self.links.entry(one.link.clone()).and_modify(|link| link.extensions.deadline_seconds = deadline);
                 changes.push(change("primary", from, one.to.to_string()));
                 changes.extend(lost.map(|seconds| change("lost_seconds", String::new(), seconds.to_string())));
                 Some(format!("link.{}", request.kind))
@@ -343,5 +361,7 @@ fn leading_to<'a>(link: &'a Link, kind: OperationKind, to: &Name) -> Option<&'a 
 /// True if producers can send to an instance. A failover may still have to close the other one.
 fn is_open(link: &Link, instance: &Name) -> bool {
     let has_opened = |own: &Operation| own.kind == OperationKind::Failover && own.step != OperationStep::Opening;
-    link.primary == *instance && link.operation.as_ref().is_none_or(has_opened)
+    link.primary == *instance
+        && link.operation.as_ref().is_none_or(has_opened)
+        && link.unopened().is_none_or(|rest| rest.is_usable)
 }

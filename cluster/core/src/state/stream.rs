@@ -170,6 +170,7 @@ impl State {
         at: Timestamp,
     ) -> Result<Outcome, Refusal> {
         let stream = self.streams.get_mut(name).ok_or_else(|| Refusal::NoSuchStream(name.clone()))?;
+        let desired = if stream.extensions.is_deleted { DesiredState::Paused } else { desired };
         let starts =
             stream.desired != desired && desired == DesiredState::Running && stream.comparing_since().is_none();
         if stream.desired != desired {

@@ -150,6 +150,13 @@ export function switchOver(link) {
         hint: t("Leave it empty for no wait if all clients follow, and 60 otherwise."),
       },
       {
+        path: "deadline_seconds",
+        label: t("Deadline in seconds"),
+        kind: "number",
+        more: true,
+        hint: t("The primary is reopened if the standby is not open by then. The plan names the default."),
+      },
+      {
         path: "fence_users",
         label: t("RocketMQ users who must not send to {} any more", link.primary),
         kind: "list",

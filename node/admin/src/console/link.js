@@ -74,6 +74,13 @@ function top(item, now) {
     button(t("Delete"), () => remove(t("Delete link {}", name), to, { fields: keep, typed: name, after: "/links" })),
   ];
   const leftOut = format.reasons(item.left_out);
+  const warnings = [
+    ...(item.unfinished?.cause === "deadline" ? [item.unfinished.why, item.unfinished.advice] : []),
+    item.unopened?.why,
+    ...Object.entries(item.deleted_uncopied ?? {}).map(([topic, count]) =>
+      t("{} was deleted before it was copied. Known to be missing: {}.", topic, format.messages(count)),
+    ),
+  ].filter(Boolean);
   const drift =
     item.differences > 0
       ? link(`/links/${name}?tab=drift`, format.count(item.differences))
@@ -83,6 +90,7 @@ function top(item, now) {
   return [
     heading([name, " ", linkBadge(item)], format.joined(ends(item), item.about?.description), buttons),
     moveOf(item) && progress(item, now),
+    warnings.length > 0 && notice("warning", sentences(warnings)),
     linkReason(item, now),
     leftOut.length > 0 && notice("warning", el("p", {}, t("Not copied:")), sentences(leftOut)),
     facts(
@@ -100,7 +108,7 @@ function top(item, now) {
 }
 
 function progress(item, now) {
-  const { kind, to, step, since, waits_for: waitsFor } = item.operation;
+  const { kind, to, step, since, deadline, advice, waits_for: waitsFor } = item.operation;
   const words = {
     closing: t("Close the primary to producers"),
     fencing: t("Deny sending to the chosen users"),
@@ -123,11 +131,13 @@ function progress(item, now) {
     );
   };
   const title = kind === "switchover" ? t("Switchover to {} under way", to) : t("Failover to {} under way", to);
-  const canAbort = may("operator") && kind === "switchover" && step !== "opening";
+  const canAbort = may("operator") && kind === "switchover" && (step !== "opening" || Boolean(advice));
   return notice(
     "starting",
     el("p", { role: "status" }, el("b", {}, title)),
     el("ol", { class: "operation" }, steps.map(line)),
+    deadline > now && el("p", {}, t("It turns back in {}.", format.duration((deadline - now) / 1000))),
+    kind === "failover" && advice && sentences([advice]),
     canAbort && actions(button(t("Cancel the switchover"), () => abort(item))),
   );
 }

@@ -157,6 +157,13 @@ function switchOver(name, to, label) {
       kind: "number",
       hint: t("Leave it empty for no wait if all clients follow, and 60 otherwise."),
     },
+    {
+      path: "deadline_seconds",
+      label: t("Deadline in seconds"),
+      kind: "number",
+      more: true,
+      hint: t("The primary is reopened if the standby is not open by then. The plan names the default."),
+    },
   ]);
 }
 

@@ -43,12 +43,12 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 }
 
 async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
-    let SwitchoverQuery { to, dry_run, route_seconds, fence_users } = read_query(&request)?;
+    let SwitchoverQuery { to, dry_run, route_seconds, deadline_seconds, fence_users } = read_query(&request)?;
     if route_seconds > Some(MAXIMUM_ROUTE_SECONDS) {
         let message = format!("it is at most {MAXIMUM_ROUTE_SECONDS}");
         return Err(Error::field(ErrorCode::InvalidRequest, "route_seconds", message));
     }
-    let options = Options { route_seconds, fenced: users_of(&fence_users)? };
+    let options = Options { route_seconds, deadline_seconds, fenced: users_of(&fence_users)? };
     let whole = app.context.cluster.view();
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
@@ -62,8 +62,8 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
     }
     let (route_seconds, fenced) = (plan.route_seconds, options.fenced);
     let (name, kind) = (link.spec.name.clone(), OperationKind::Switchover);
-    app.change(&who, Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced })
-        .await?;
+    let begin = Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced };
+    app.change(&who, begin.with_deadline(plan.deadline_seconds)).await?;
     tracing::info!(link = %link.spec.name, %kind, to = %link.standby(), "an operation of a link begins");
     answer(&app, &who, &path, StatusCode::OK)
 }
@@ -111,8 +111,19 @@ async fn abort(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
     check_version(&request, link.version)?;
     let name = link.spec.name.clone();
     if query.dry_run {
-        let operation = link.abortable().map_err(|why| Refusal::CannotSwitch { link: name.clone(), why })?;
+        let current = link.operation.as_ref().filter(|_| view.has_deadlines());
+        let operation = current
+            .map_or_else(|| link.abortable(), Ok)
+            .map_err(|why| Refusal::CannotSwitch { link: name.clone(), why })?;
         let effect = match operation.kind {
+            _ if operation.step == OperationStep::Opening && link.advancing_switchover().is_some() => format!(
+                "{} would stay the primary if producers can send there; otherwise the link would fail over to {}",
+                link.primary,
+                link.standby()
+            ),
+            _ if operation.step == OperationStep::Opening => {
+                format!("the link would stop waiting for {}, and open the rest when it can", link.primary)
+            }
             OperationKind::Failover if operation.step == OperationStep::Delivering => {
                 format!("delayed messages that were not given yet would come when {} is back", link.standby())
             }

@@ -56,5 +56,6 @@ async fn an_operation_is_shown_and_can_be_taken_back() {
         (&answers[2].2["operation"]["step"], &answers[2].2["operation"]["to"]),
         (&json!("opening"), &json!("qingdao"))
     );
-    assert_eq!(answers[3].2["error"]["code"], "CWY-0125", "it is being opened");
+    assert_eq!(answers[3].2["operation"], answers[2].2["operation"], "it is being opened");
+    assert_eq!(answers[3].2["unfinished"]["why"], "the move to hohhot was aborted");
 }

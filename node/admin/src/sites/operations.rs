@@ -4,22 +4,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::ChangeQuery;
 use causeway_api::site::{LinkPreview, MoveSiteQuery, SitePlan, SitePreview};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Site, SiteCommand, SiteRequest};
 use causeway_core::state::State;
 use causeway_dr::context::Asker;
+use causeway_dr::moves::deadline;
 use causeway_dr::plan::switchover::{USUAL_ROUTE_SECONDS, handed_over, waits_because};
 use causeway_dr::readiness::buses;
 use causeway_dr::sites::preview::{Findings, topics};
 use causeway_dr::text::counted;
 use causeway_replication::clock;
 
-use super::{ONE, commit, find_to_operate, links_of, named_links, plans};
+use super::{ONE, answer, find_to_operate, links_of, named_links, plans};
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
@@ -50,7 +53,8 @@ async fn move_site(
     (request, name): (&HttpRequest, &str),
     kind: OperationKind,
 ) -> Answer {
-    let MoveSiteQuery { to, dry_run, save_plan, skip, route_seconds, stage_seconds, force } = read_query(request)?;
+    let MoveSiteQuery { to, dry_run, save_plan, skip, route_seconds, deadline_seconds, stage_seconds, force } =
+        read_query(request)?;
     let (chooses_wait, route_seconds) = (route_seconds.is_none(), route_seconds.unwrap_or(USUAL_ROUTE_SECONDS));
     let limits = [("route_seconds", route_seconds, 0), ("stage_seconds", stage_seconds, 1)].into_iter();
     let faults = limits.filter(|(_, seconds, least)| !(*least..=MAXIMUM_SECONDS).contains(seconds));
@@ -69,6 +73,7 @@ async fn move_site(
         kind,
         to,
         route_seconds,
+        deadline_seconds,
         stage_seconds,
         force,
         skip: named_links(site, "skip", &skip)?,
@@ -141,6 +146,11 @@ async fn preview(
         warnings.push(format!("no link of site {} has to move", plan.site));
     }
     let mut effects = if moves_any { effects(site, &plan, &links, &findings) } else { Vec::new() };
+    if plan.kind == OperationKind::Switchover {
+        let links = moves.iter().map(|(link, _)| *link);
+        plan.deadline_seconds = deadline::choose(view, links, plan.route_seconds, plan.deadline_seconds)?;
+        effects.extend(plan.deadline_seconds.filter(|_| moves_any).map(deadline::effect));
+    }
     effects.extend(findings.reason_to_wait.clone().map(|why| if chooses_wait { waits_because(&why) } else { why }));
     effects.extend(findings.warnings.iter().cloned());
     // Links between the same instances have the same warnings.
@@ -197,9 +207,9 @@ async fn begin(app: &AppState, who: &Identity, found: (SitePreview, Findings), i
             .filter_map(|(name, link)| Some((name, link.lost_seconds?)))
             .collect(),
     };
-    let answer = commit(app, who, &site, begin).await?;
+    app.change(who, Command::Site(begin).with_deadline(plan.deadline_seconds)).await?;
     tracing::info!(%site, %kind, ?to, "an operation of a site begins");
-    Ok(answer)
+    answer(app, who, site.as_str(), StatusCode::OK)
 }
 
 /// Fails with all reasons, if there are any.

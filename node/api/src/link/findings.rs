@@ -1,6 +1,9 @@
 //! What a link finds at its instances: consumer groups, and messages that only one of them has.
 
+use std::collections::BTreeMap;
+
 use causeway_core::ids::Timestamp;
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::topic::QueueId;
 use serde::{Deserialize, Serialize};
@@ -73,4 +76,29 @@ pub struct DivergentQueue {
     pub oldest: Timestamp,
     /// When the last of them was.
     pub newest: Timestamp,
+}
+
+/// Data that a loss would have cost, as `GET /v1/links/NAME/exposure` shows it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Exposure {
+    /// The link.
+    pub link: Name,
+    /// One for each minute that the node saw of the last day, the oldest first.
+    pub points: Vec<ExposurePoint>,
+}
+
+/// A minute of a link.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ExposurePoint {
+    /// When it was looked for the last time.
+    pub at: Timestamp,
+    /// Age of what would have been lost, in seconds, at worst; none where that was not known at some moment.
+    pub rpo_seconds: Option<f64>,
+}
+
+pub(super) fn deleted_uncopied(link: &Link) -> BTreeMap<String, u64> {
+    let lossy = link.extensions.deleted.iter().filter(|(topic, gone)| gone.uncopied > 0 && link.spec.selects(topic));
+    lossy.map(|(topic, gone)| (topic.clone(), gone.uncopied)).collect()
 }

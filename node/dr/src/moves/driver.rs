@@ -12,7 +12,7 @@ use causeway_core::command::Command;
 use causeway_core::ids::{LinkId, NodeId, Timestamp};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
-use causeway_core::operation::{MAXIMUM_WAIT_TEXT, OperationKind, OperationStep};
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, OperationCommand, OperationKind, OperationStep};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_replication::lease::Lease;
@@ -21,14 +21,14 @@ use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::links::client_with_masters;
 use crate::links::fence::Fence;
 use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
 use crate::moves::draining::{Arrivals, drain, parts};
-use crate::moves::opening::Changed;
+use crate::moves::opening::{Changed, Shortfall, unusable};
 use crate::observe::proof::prove;
 
 /// Time between two checks.
@@ -39,6 +39,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Added for each topic. An attempt reads all routes and ends, and would never finish for a large link in a far region.
 const TOPIC_TIMEOUT: Duration = Duration::from_millis(30);
+
+/// Time for which opening is tried before an abort or a deadline ends it.
+const OPENING_GRACE: Duration = Duration::from_secs(10);
 
 /// Dependencies of [`conduct`].
 pub struct SwitchoverDriver<P> {
@@ -57,10 +60,16 @@ struct OperationState {
     giving: Option<Delivery>,
     /// Start of the operation whose new primary this node has seen wholly open.
     opened: Option<Timestamp>,
+    /// Start of the step, and the time of this node's first attempt at it.
+    first_attempt: Option<(Timestamp, Instant)>,
 }
 
 /// Drives operations until the node stops. An unreachable instance delays its own links only.
 pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
+    tokio::join!(drive(&driver), driver.keep_opening());
+}
+
+async fn drive<P: Proposer + Sync>(driver: &SwitchoverDriver<P>) {
     let mut memories: BTreeMap<LinkId, OperationState> = BTreeMap::new();
     let (mut busy, mut steps) = (BTreeSet::new(), FuturesUnordered::new());
     let mut ticks = interval(INTERVAL);
@@ -80,11 +89,13 @@ pub async fn conduct<P: Proposer + Sync>(driver: SwitchoverDriver<P>) {
             _ = ticks.tick() => {
                 let view = driver.proposer.view();
                 memories.retain(|id, _| view.link_by_id(*id).is_some_and(|link| link.operation.is_some()));
-                let is_mine = |link: &&Link| conducts(&view, link, driver.me) && !busy.contains(&link.id);
+                let is_mine = |link: &&Link| {
+                    link.operation.is_some() && conducts(&view, link, driver.me) && !busy.contains(&link.id)
+                };
                 let mine: Vec<Link> = view.links.values().filter(is_mine).cloned().collect();
                 for link in mine.into_iter().filter(|_| driver.lease.is_valid_now()) {
                     busy.insert(link.id);
-                    let (memory, driver, view) = (memories.remove(&link.id), &driver, Arc::clone(&view));
+                    let (memory, view) = (memories.remove(&link.id), Arc::clone(&view));
                     let memory = memory.unwrap_or_default();
                     steps.push(async move {
                         let memory = driver.go_on(&view, &link, memory).await;
@@ -119,15 +130,14 @@ pub(super) async fn within_step<T>(
     }
 }
 
-/// True if a node drives a link's operation. All do while its new streams have no partitions.
+/// True if a node drives a link's operation. All do while no partition has an owner.
 fn conducts(view: &State, link: &Link, node: NodeId) -> bool {
-    conductor(view, link)
-        .map_or(link.operation.is_some() && link.extensions.reset_at.is_some(), |conductor| conductor == node)
+    (link.operation.is_some() || link.unopened().is_some())
+        && conductor(view, link).is_none_or(|conductor| conductor == node)
 }
 
-/// Node that drives a link's operation; `None` if there is no operation.
 fn conductor(view: &State, link: &Link) -> Option<NodeId> {
-    let to = &link.operation.as_ref()?.to;
+    let to = link.operation.as_ref().map_or(&link.primary, |operation| &operation.to);
     let streams: Vec<&Stream> = view.streams_of_link(&link.spec.name).collect();
     let towards = |stream: &&&Stream| stream.spec.target.instance == *to;
     let owner = |stream: &&Stream| view.partitions_of(stream.id).find_map(|(_, partition)| partition.owner);
@@ -139,6 +149,9 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     async fn go_on(&self, view: &State, link: &Link, mut memory: OperationState) -> OperationState {
         let Some(operation) = &link.operation else { return memory };
         let from = link.other_instance(&operation.to);
+        memory.first_attempt.take_if(|(step, _)| *step != operation.since);
+        let (_, first_attempt) = *memory.first_attempt.get_or_insert((operation.since, Instant::now()));
+        let mut unopened = None;
         let step = async {
             match operation.step {
                 OperationStep::Closing if operation.kind == OperationKind::Switchover => {
@@ -153,7 +166,17 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     opened.and(closed)
                 }
                 OperationStep::Opening => {
-                    self.open(view, link, operation, &mut memory.opened).await?;
+                    let opened = self.open_primary(view, link).await;
+                    memory.opened = opened.is_ok().then_some(operation.began);
+                    if let Err(Shortfall { rest, suits_failover }) = opened {
+                        let goes_on = suits_failover && operation.kind == OperationKind::Failover;
+                        // Completing the step would forget the fence at a broker that is away.
+                        if !goes_on || link.fences.contains_key(&operation.to) {
+                            let why = rest.why.clone();
+                            unopened = Some((rest, goes_on));
+                            return Err(why);
+                        }
+                    }
                     if operation.kind == OperationKind::Switchover {
                         let copied = crate::links::bus_topics::wait_for_last_events(
                             &self.instances,
@@ -166,12 +189,12 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                 }
                 OperationStep::Fencing => {
                     self.close(view, link, from).await?;
-                    self.set_fence(view, link, from, true).await
+                    self.raise_fence(view, link, from).await
                 }
                 OperationStep::Draining => {
                     // Repeated, because a broker that was offline has to be closed as well.
                     self.close(view, link, from).await?;
-                    self.set_fence(view, link, from, true).await?;
+                    self.raise_fence(view, link, from).await?;
                     let drained = drain(&self.instances, view, link, operation, from, &mut memory.arrivals);
                     within_step(self.proposer.watch(), link, drained).await??;
                     // The next step cannot be aborted.
@@ -189,6 +212,29 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let limit = STEP_TIMEOUT.saturating_add(TOPIC_TIMEOUT.saturating_mul(topics));
         let waits_for = timeout(limit, step).await.unwrap_or_else(|_| late()).err();
         let waits_for: Option<String> = waits_for.map(|why| why.chars().take(MAXIMUM_WAIT_TEXT).collect());
+        if let Some(why) = waits_for.as_ref().filter(|_| operation.step == OperationStep::Opening) {
+            let now = self.proposer.view();
+            // An attempt that timed out may have been opening topics all the time.
+            let is_stuck = match unopened {
+                Some(_) => true,
+                None => {
+                    memory.opened != Some(operation.began)
+                        && now
+                            .link_by_id(link.id)
+                            .is_some_and(|now| now.extensions.progress == link.extensions.progress)
+                }
+            };
+            let (rest, goes_on) = unopened.unwrap_or_else(|| (unusable(link, why), false));
+            let is_due = link.extensions.stopping.is_some()
+                && operation.is_held_up()
+                && first_attempt.elapsed() >= OPENING_GRACE;
+            if (goes_on || is_due && is_stuck) && view.has_deadlines() && self.is_current(link) {
+                let give_up = OperationCommand::GiveUp { link: link.id, since: operation.since, rest };
+                let is_committed = self.proposer.propose(Command::Operation(give_up)).await.is_ok();
+                tracing::warn!(link = %link.spec.name, why, is_committed, "an operation stops waiting for its primary");
+                return memory;
+            }
+        }
         if is_step_over(&self.proposer.view(), link) || (waits_for.is_some() && waits_for == operation.waits_for) {
             return memory;
         }
@@ -218,7 +264,10 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         obstacle.map_or(Ok(()), Err)?;
         match view.brokers_of_link(link, at).into_iter().find(|name| !masters.contains(*name)) {
             // It would come back with its topics open.
-            Some(name) => Err(format!("broker {name} of {at} is away: its topics are closed when it is back")),
+            Some(name) => Err(format!(
+                "broker {name} of {at} is away: its topics are closed when it is back; {}",
+                if_gone(link, at, name)
+            )),
             None => Ok(()),
         }
     }
@@ -230,27 +279,32 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         proof.obstacles().into_iter().next().map_or(Ok(()), |why| Err(format!("{at} could not take over: {why}")))
     }
 
-    /// Blocks or unblocks users through access control, if the link has a fence for the instance.
-    pub(super) async fn set_fence(&self, view: &State, link: &Link, at: &Name, stands: bool) -> Result<(), String> {
+    /// Blocks users through access control, if the link has a fence for the instance.
+    async fn raise_fence(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
         let Some(users) = link.fences.get(at) else { return Ok(()) };
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
-        let (fence, goes_on) = (Fence { link: &link.spec.name, instance: at, users }, || self.is_current(link));
-        if stands {
-            return fence.raise((&client, &masters), &topics_at(view, link, at), &goes_on).await;
-        }
-        fence.lower((&client, &masters), &goes_on).await?;
-        // Waits for these brokers, because nobody would remove their entries after the operation.
-        let away =
-            view.brokers_of_link(link, at).into_iter().find(|name| !masters.iter().any(|master| **master == **name));
-        away.map_or(Ok(()), |name| Err(format!("broker {name} of {at} is away: it keeps users out until it is back")))
+        let fence = Fence { link: &link.spec.name, instance: at, users };
+        fence.raise((&client, &masters), &topics_at(view, link, at), &|| self.is_current(link)).await
     }
+
+    /// Unblocks them at these masters.
+    pub(super) async fn lower_fence(&self, link: &Link, at: &Name, masters: &[Arc<str>]) -> Result<(), String> {
+        let Some(users) = link.fences.get(at) else { return Ok(()) };
+        let (client, _) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
+        Fence { link: &link.spec.name, instance: at, users }.lower((&client, masters), &|| self.is_current(link)).await
+    }
+}
+
+/// Advice about a broker that is away.
+pub(crate) fn if_gone(link: &Link, at: &Name, broker: &str) -> String {
+    format!("if it is gone for good: {}", link.retire_command(at, broker))
 }
 
 #[cfg(test)]
 mod tests {
     use causeway_test_support::replica::{Replica, name};
     use causeway_test_support::two_streams::with_a_link;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
 
     use super::*;
 

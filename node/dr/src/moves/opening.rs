@@ -11,7 +11,7 @@ use causeway_core::command::Command;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
-use causeway_core::operation::{Operation, OperationKind};
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, Operation, Unopened};
 use causeway_core::state::State;
 use causeway_rocketmq::Client;
 use causeway_runtime::proposer::Proposer;
@@ -22,8 +22,8 @@ use tokio::time::sleep;
 use crate::links::routes::{Routes, Table, Tables, read_table};
 use crate::links::scope::{topics_at, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters};
-use crate::moves::driver::{SwitchoverDriver, within_step};
-use crate::observe::proof::brokers::{probe_topic, refusal};
+use crate::moves::driver::{SwitchoverDriver, if_gone, within_step};
+use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
 const MAXIMUM_CHECKS: usize = 4;
@@ -45,24 +45,37 @@ pub(super) struct Changed {
     is_usable: bool,
 }
 
+/// An attempt that has not opened everything.
+pub(super) struct Shortfall {
+    pub(super) rest: Unopened,
+    /// True if a failover may go on, and leave the rest to [`SwitchoverDriver::open_returned`]. It first reports an
+    /// obstacle, and tries once more.
+    pub(super) suits_failover: bool,
+}
+
+/// A primary of which nothing new is known to be open.
+pub(super) fn unusable(link: &Link, why: &str) -> Unopened {
+    Unopened {
+        instance: link.primary.clone(),
+        why: why.chars().take(MAXIMUM_WAIT_TEXT).collect(),
+        opened: link.unopened().map(|rest| rest.opened.clone()).unwrap_or_default(),
+        is_usable: false,
+    }
+}
+
 impl<P: Proposer + Sync> SwitchoverDriver<P> {
-    /// Opens the topics. A switchover waits for every broker and name server. A failover reports what is missing, tries
-    /// once more, and leaves the rest to [`Self::open_returned`].
-    pub(super) async fn open(
-        &self,
-        view: &State,
-        link: &Link,
-        operation: &Operation,
-        opened: &mut Option<Timestamp>,
-    ) -> Result<(), String> {
-        let changed = self.set_writable(view, link, &operation.to, true).await?;
-        self.set_fence(view, link, &operation.to, false).await?;
-        let is_enough = operation.kind == OperationKind::Failover
-            && changed.is_usable
-            && (changed.obstacle.is_none() || operation.is_held_up());
-        let whole = expect_all(view, link, &operation.to, changed);
-        *opened = whole.is_ok().then_some(operation.began);
-        if is_enough { Ok(()) } else { whole }
+    /// Opens the topics of the primary and lifts its fence. Succeeds once every broker and name server shows that.
+    pub(super) async fn open_primary(&self, view: &State, link: &Link) -> Result<(), Shortfall> {
+        let (at, failed) =
+            (&link.primary, |why: String| Shortfall { rest: unusable(link, &why), suits_failover: false });
+        let changed = self.set_writable(view, link, at, true).await.map_err(failed)?;
+        let lifted = self.lower_fence(link, at, &Vec::from_iter(changed.masters.iter().cloned())).await;
+        let is_usable = changed.is_usable && lifted.is_ok();
+        let Err(why) = lifted.and(expect_all(view, link, at, &changed)) else { return Ok(()) };
+        let mut rest = Unopened { is_usable, ..unusable(link, &why) };
+        rest.opened.extend(changed.masters.iter().map(ToString::to_string));
+        let is_reported = changed.obstacle.is_none() || link.operation.as_ref().is_some_and(Operation::is_held_up);
+        Err(Shortfall { rest, suits_failover: is_usable && is_reported })
     }
 
     /// Opens what a failover could not open at its beginning.
@@ -74,7 +87,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         opened: &mut Option<Timestamp>,
     ) -> Result<(), String> {
         if *opened != Some(operation.began) {
-            expect_all(view, link, &operation.to, self.set_writable(view, link, &operation.to, true).await?)?;
+            expect_all(view, link, &operation.to, &self.set_writable(view, link, &operation.to, true).await?)?;
             *opened = Some(operation.began);
         }
         Ok(())
@@ -114,6 +127,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             topics: &topics,
             writable,
             goes_on: &|| self.is_current(link),
+            done: link.unopened().filter(|_| writable).map(|rest| &rest.opened),
             left: Cell::new(0),
         };
         let changed = tokio::select! {
@@ -130,6 +144,9 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         }
         let read_routes = || within_step(self.proposer.watch(), link, Routes::read(&client, &topics));
         let mut routes = read_routes().await?;
+        if writable && routes.differences(&tables).next().is_some() {
+            close_drained(&client, &mut tables).await;
+        }
         if change.repair(&routes, &tables).await {
             routes = read_routes().await?;
         }
@@ -158,6 +175,8 @@ struct Change<'a> {
     writable: bool,
     /// False once the step is over, or another node drives it.
     goes_on: &'a dyn Fn() -> bool,
+    /// Masters that are only read: an operator may have changed their topics since.
+    done: Option<&'a BTreeSet<String>>,
     /// Number of changes that are not made yet, at all masters.
     left: Cell<usize>,
 }
@@ -169,7 +188,7 @@ impl Change<'_> {
             let table = read_table(self.client, master, self.topics).await?;
             let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
             let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
-            if due.is_empty() {
+            if due.is_empty() || self.done.is_some_and(|done| done.contains(master)) {
                 return Ok(table);
             }
             self.left.update(|left| left.saturating_add(due.len()));
@@ -209,10 +228,13 @@ impl Change<'_> {
     }
 }
 
-fn expect_all(view: &State, link: &Link, to: &Name, changed: Changed) -> Result<(), String> {
-    changed.obstacle.map_or(Ok(()), Err)?;
+fn expect_all(view: &State, link: &Link, to: &Name, changed: &Changed) -> Result<(), String> {
+    changed.obstacle.clone().map_or(Ok(()), Err)?;
     match view.brokers_of_link(link, to).into_iter().find(|name| !changed.masters.contains(*name)) {
-        Some(name) => Err(format!("broker {name} of {to} is away: its topics are opened when it is back")),
+        Some(name) => Err(format!(
+            "broker {name} of {to} is away: its topics are opened when it is back; {}",
+            if_gone(link, to, name)
+        )),
         None => Ok(()),
     }
 }

@@ -95,7 +95,11 @@ async fn examine(instances: &Arc<ClientPool>, view: &State, link: &Link, at: &Na
     for broker in view.brokers_of_link(link, at).into_iter().filter(|broker| !tables.contains_key(*broker)) {
         proof.away.entry(broker.to_owned()).or_insert_with(|| "it has no master".to_owned());
     }
-    let subject = brokers::Subject { instances, client: &client, view, link, at };
+    let drained = brokers::close_drained(&client, &mut tables).await;
+    proof
+        .resharded
+        .extend(drained.iter().filter_map(|broker| tables.get(broker)).flat_map(|table| table.keys().cloned()));
+    let subject = brokers::Subject { instances, client: &client, view, link, at, drained: &drained };
     let (round_trip, takes_batches) = subject.examine(&tables, &mut proof).await;
     topics::check_queues(view, link, at, &tables, &mut proof);
     topics::check_routes(&routes, &tables, &mut proof);

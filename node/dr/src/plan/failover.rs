@@ -195,7 +195,14 @@ impl Findings {
         effects.extend(self.standby.warnings(link));
         effects.extend(other_links::effects(asker, link, OperationKind::Failover));
         effects.extend(buses::warnings(asker.view, link, asker.sees_everything));
-        MovePlan { dry_run: true, effects, route_seconds: 0, lost_seconds: self.lost_seconds, followers }
+        MovePlan {
+            dry_run: true,
+            effects,
+            route_seconds: 0,
+            deadline_seconds: None,
+            lost_seconds: self.lost_seconds,
+            followers,
+        }
     }
 
     fn effects(&self, view: &State, link: &Link) -> Vec<String> {

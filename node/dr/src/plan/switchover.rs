@@ -20,6 +20,7 @@ use crate::links::bus_topics;
 use crate::links::fence::Fence;
 use crate::links::liveness::answering_brokers;
 use crate::links::scope::topics_at;
+use crate::moves::deadline;
 use crate::moves::draining::{lacking_stream_back, unready};
 use crate::readiness::applications::ROUTE_INTERVAL;
 use crate::readiness::other_links;
@@ -56,6 +57,8 @@ const SHARED_CHECKS: [&str; 5] = ["topics", "standby", "settings", "consumers", 
 pub struct Options {
     /// None to let the clients decide.
     pub route_seconds: Option<u32>,
+    /// None for the default.
+    pub deadline_seconds: Option<u32>,
     /// Users to keep from sending to the old primary.
     pub fenced: BTreeSet<String>,
 }
@@ -220,10 +223,19 @@ pub async fn plan(
     }
     let followers = findings.cost(route_seconds);
     effects.extend(followers.map(announced));
+    let deadline_seconds = deadline::choose(view, [link], route_seconds, options.deadline_seconds)?;
     effects.push("from then on messages are copied both ways".to_owned());
+    effects.extend(deadline_seconds.map(deadline::effect));
     effects.extend(other_links::effects(asker, link, OperationKind::Switchover));
     effects.extend([findings.delays, findings.warnings, buses::warnings(view, link, asker.sees_everything)].concat());
-    Ok(MovePlan { dry_run: true, effects, route_seconds, lost_seconds: findings.is_whole.then_some(0), followers })
+    Ok(MovePlan {
+        dry_run: true,
+        effects,
+        route_seconds,
+        deadline_seconds,
+        lost_seconds: findings.is_whole.then_some(0),
+        followers,
+    })
 }
 
 #[must_use]

@@ -1,5 +1,7 @@
 //! One run: an operator moves a link there and back while servers and nodes fail.
 
+mod endings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -7,10 +9,10 @@ use std::time::Duration;
 use bytes::BytesMut;
 use causeway_cluster::sim::Random;
 use causeway_core::command::{Command, NewPartition};
-use causeway_core::ids::NodeId;
+use causeway_core::ids::{NodeId, Timestamp};
 use causeway_core::link::{FoundTopic, Link};
 use causeway_core::name::Name;
-use causeway_core::operation::{OperationKind, OperationStep};
+use causeway_core::operation::{OperationCommand, OperationKind, OperationStep};
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use causeway_core::topic::{Endpoint, QueueId};
@@ -30,6 +32,7 @@ use tokio::time::{Instant, sleep};
 
 use super::servers::{BROKERS, Fault, Instance, NAME_SERVERS, TOPICS};
 use crate::links::liveness::answering_brokers;
+use crate::moves::deadline::enforce;
 use crate::moves::driver::{SwitchoverDriver, conduct};
 
 /// Seconds with faults and new moves, and further seconds in which the last move has to end.
@@ -147,6 +150,9 @@ impl World {
     }
 
     fn apply(&mut self, command: Command) -> Outcome {
+        if matches!(command, Command::Operation(OperationCommand::Expire { .. })) {
+            self.note("deadline");
+        }
         let (before, outcome) = (self.link(), self.replica.apply(command));
         self.publish();
         let link = self.link();
@@ -160,7 +166,7 @@ impl World {
                     self.expect(self.is_closed(&before.primary) && self.is_copied(&before.primary), "D2");
                 }
             }
-            None if before.operation.is_some() => {
+            None if is_busy(&before) && !is_busy(&link) => {
                 self.note("the move ends");
                 let Instance { brokers, registered, .. } = &self.instances[&link.primary];
                 let is_open = brokers
@@ -250,16 +256,26 @@ impl World {
             () => return,
         };
         let (to, route_seconds) = (link.standby().clone(), self.random.pick(&[0, 5]).unwrap());
+        let deadline = self.random.pick(&[20, 600]);
+        self.begin(kind, to, route_seconds, deadline);
+    }
+
+    fn begin(&mut self, kind: OperationKind, to: Name, route_seconds: u32, deadline: Option<u32>) {
         self.moved = Instant::now();
-        self.apply(Command::BeginOperation {
-            link: dr,
+        let begin = Command::BeginOperation {
+            link: name("dr"),
             kind,
             to,
             route_seconds,
             lost_seconds: None,
             fenced: BTreeSet::new(),
-        });
+        };
+        self.apply(begin.with_deadline(deadline));
     }
+}
+
+fn is_busy(link: &Link) -> bool {
+    link.operation.is_some() || link.unopened().is_some()
 }
 
 fn connect(world: &Shared, address: &str) -> Option<DuplexStream> {
@@ -307,26 +323,26 @@ async fn observe(world: Shared, pool: Arc<ClientPool>, at: Name) {
     }
 }
 
+fn pool(shared: &Shared, secrets: &Arc<SecretStore>) -> Arc<ClientPool> {
+    let pool = ClientPool::new(shared.watch(), Arc::clone(secrets), ConnectionSettings::default(), name("here"));
+    // Made here, because the pool would make them on another thread.
+    ["qingdao", "hohhot"].iter().for_each(|at| drop(pool.client(&name(at)).unwrap()));
+    Arc::new(pool)
+}
+
+async fn node(proposer: Shared, me: NodeId, instances: Arc<ClientPool>) {
+    let timer = enforce(proposer.clone(), Timestamp(0));
+    tokio::join!(timer, conduct(SwitchoverDriver { proposer, me, lease: Lease::unlimited(), instances }));
+}
+
 /// Returns the events of the run.
 pub(super) async fn run(seed: u64) -> Vec<String> {
     let (shared, folder) = (Shared(Arc::new(Mutex::new(World::new(seed)))), tempfile::tempdir().unwrap());
     let (network, names) = (shared.clone(), [name("qingdao"), name("hohhot")]);
     set_network(Some(Box::new(move |address| connect(&network, address))));
     let secrets = Arc::new(SecretStore::open(folder.path()).unwrap());
-    let pool = || {
-        let pool = ClientPool::new(shared.watch(), Arc::clone(&secrets), ConnectionSettings::default(), name("here"));
-        // Made here, because the pool would make them on another thread.
-        names.iter().for_each(|at| drop(pool.client(at).unwrap()));
-        Arc::new(pool)
-    };
-    let start = |me| {
-        spawn_local(conduct(SwitchoverDriver {
-            proposer: shared.clone(),
-            me,
-            lease: Lease::unlimited(),
-            instances: pool(),
-        }))
-    };
+    let pool = || pool(&shared, &secrets);
+    let start = |me| spawn_local(node(shared.clone(), me, pool()));
     let (mut owner, mut nodes) = (NodeId(1), BTreeMap::from([NodeId(1), NodeId(2)].map(|me| (me, start(me)))));
     names.iter().for_each(|at| drop(spawn_local(observe(shared.clone(), pool(), at.clone()))));
     for second in 0..STORMY + CALM {
@@ -345,7 +361,7 @@ pub(super) async fn run(seed: u64) -> Vec<String> {
                 world.spoil();
             }
             world.operate();
-        } else if world.link().operation.is_none() {
+        } else if !is_busy(&world.link()) {
             break;
         }
         if second % 10 == 0 {
@@ -354,7 +370,7 @@ pub(super) async fn run(seed: u64) -> Vec<String> {
         world.flow(owner);
     }
     let mut world = shared.get();
-    let has_ended = world.link().operation.is_none();
+    let has_ended = !is_busy(&world.link());
     world.expect(has_ended, "D4");
     std::mem::take(&mut world.events)
 }

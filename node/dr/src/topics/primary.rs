@@ -100,7 +100,17 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         shown.any(|route| route.writable_queues().is_empty()) && !is_passed_on()
     };
     let followed: BTreeSet<_> = view.streams_from(&link.spec.name, at).map(|stream| &stream.spec.source).collect();
-    let unfollowed = listed?.selected.into_iter().filter(|found| !followed.contains(&found.source));
+    let listed = listed?.selected;
+    let deleted = listed.iter().filter(|found| link.extensions.deleted.contains_key(&found.topic));
+    let deleted = Vec::from_iter(deleted.map(|found| found.source.topic.clone()));
+    let asked = tables.keys().filter(|_| !deleted.is_empty()).map(|master| client.topics_on(master, &deleted));
+    let recreated =
+        BTreeSet::from_iter(try_join_all(asked).await.map_err(failed)?.into_iter().flat_map(BTreeMap::into_keys));
+    let unfollowed = listed.into_iter().filter(|found| match link.extensions.deleted.get(&found.topic) {
+        // It was created again a moment ago. Its copy at the other instance does not count.
+        Some(deleted) => deleted.instance == *at && recreated.contains(&found.source.topic),
+        None => !followed.contains(&found.source),
+    });
     Ok(Primary {
         closed: moved.into_iter().filter(is_closed).collect(),
         unfollowed: unfollowed.map(|found| found.topic).collect(),

@@ -1,8 +1,8 @@
 //! Creates a stream for each topic that a link selects, within seconds.
 //!
 //! Every node lists the topics, because the leader may not reach an instance, and nothing has to be handed over. A
-//! topic found by several nodes gets one stream. A deleted topic keeps its stream, and nothing is ever deleted at the
-//! target: only people know whether the deletion was intended.
+//! topic found by several nodes gets one stream. Nothing is ever deleted at the target: only people know whether the
+//! deletion of a topic was intended.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -138,7 +138,7 @@ fn tell(link: &Link, before: &Findings, now: &Findings) {
         tracing::warn!(%link, topic, why, "a topic of a link has no stream");
     }
     for topic in now.gone.difference(&before.gone) {
-        tracing::warn!(%link, topic, "a topic of a link does not exist any more; its copy stays as it is");
+        tracing::info!(%link, topic, "a topic of a link does not exist any more; its copy stays as it is");
     }
 }
 
@@ -311,7 +311,10 @@ fn news(view: &State, link: &Link, source: &Name, topics: Topics, findings: &mut
         }
         followed.insert(&stream.spec.source);
     }
-    selected.into_iter().chain(delayed).filter(|found| !followed.contains(&found.source)).collect()
+    let deleted = &view.link_by_id(link.id).unwrap_or(link).extensions.deleted;
+    findings.gone.extend(deleted.keys().filter(|topic| link.spec.selects(topic)).cloned());
+    let is_new = |found: &FoundTopic| !followed.contains(&found.source) && !deleted.contains_key(&found.topic);
+    selected.into_iter().chain(delayed).filter(is_new).collect()
 }
 
 #[cfg(test)]

@@ -19,6 +19,11 @@ pub(crate) struct Reading<'a> {
 }
 
 impl StatusBoard {
+    /// Shows the metrics of a stream's partitions to a function, which must not use the board.
+    pub fn visit(&self, stream: StreamId, mut look: impl FnMut(&PartitionId, &PartitionFigures)) {
+        self.read().of(stream).iter().for_each(|(id, figures)| look(id, figures));
+    }
+
     pub(crate) fn read(&self) -> Reading<'_> {
         let own = self.own.as_deref().unwrap_or(self);
         let gauges = own.partitions.read().unwrap_or_else(PoisonError::into_inner);

@@ -285,6 +285,9 @@ pub fn partition_condition(
 /// State of a stream; see the second table of this module.
 #[must_use]
 pub fn stream_condition(stream: &Stream, whole: Option<&Condition>, partitions: &[&Condition]) -> Condition {
+    if stream.extensions.is_deleted {
+        return plain(RunState::Paused, stream.changed_at, Some("its topic was deleted"));
+    }
     if stream.desired == DesiredState::Paused {
         let pausing = partitions.iter().filter(|condition| condition.state == RunState::Pausing).count();
         if pausing > 0 {

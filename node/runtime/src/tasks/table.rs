@@ -118,6 +118,14 @@ pub const STATUS_WATCH: Restarted =
 pub const STAGE_TIMER: Restarted =
     Restarted { name: "stage_timer", effect: "a link that cannot be opened may hold up the failover of its site" };
 
+/// Turns late switchovers back.
+pub const DEADLINES: Restarted =
+    Restarted { name: "deadlines", effect: "a switchover that cannot finish may keep its topics closed" };
+
+/// Notices deleted topics and retired brokers of links.
+pub const LINK_CHORES: Restarted =
+    Restarted { name: "link_chores", effect: "deleted topics and retired brokers may block their links" };
+
 /// Drives switchovers and failovers.
 pub const SWITCHOVER_DRIVER: Restarted =
     Restarted { name: "switchover_driver", effect: "switchovers and failovers that this node drives stand still" };

@@ -117,6 +117,10 @@ pub enum LinkCommand {
         /// for routes; by default 0 if all clients follow, otherwise 60
         #[arg(long, value_name = "SECONDS")]
         route_seconds: Option<u32>,
+        /// Reopen the primary if the standby is not open after this time; by default 120, plus twice
+        /// --route-seconds, plus 1 for every 5 topics
+        #[arg(long, value_name = "SECONDS")]
+        deadline_seconds: Option<u32>,
         /// Users of the instance that producers leave, separated by commas: its access control (RocketMQ's ACL 2.0)
         /// keeps them from sending there until producers are to come back
         #[arg(long, value_name = "USERS", default_value = "", hide_default_value = true)]

@@ -139,6 +139,10 @@ pub struct SiteSwitchover {
     /// for routes; by default 0 if all clients follow, otherwise 60
     #[arg(long, value_name = "SECONDS")]
     pub route_seconds: Option<u32>,
+    /// Reopen the primary if the standby is not open after this time; by default 120, plus twice
+    /// --route-seconds, plus 1 for every 5 topics
+    #[arg(long, value_name = "SECONDS")]
+    pub deadline_seconds: Option<u32>,
     /// Options of every operation.
     #[command(flatten)]
     pub options: MoveOptions,

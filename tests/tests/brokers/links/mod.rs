@@ -3,6 +3,7 @@
 mod access_control;
 mod backlog;
 mod buses;
+mod chores_soak;
 mod delayed;
 mod drift;
 mod drills;

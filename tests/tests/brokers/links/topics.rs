@@ -100,15 +100,11 @@ fn a_link_copies_every_topic_and_new_ones() {
     let shown = succeeded(&node.command(&["link", "show", "dr"]));
     assert!(shown.contains("payments does not exist any more") && shown.contains("orders-3"), "{shown}");
 
-    // Created again, it has an unknown lag. After a restart, the group follows into the new copies.
+    // Created again, it is copied behind the old copies, and the group follows into the new ones.
+    node.wait_condition("dr.payments", "paused", None);
     source.admin().create_topic("payments", QUEUES);
     java::send(&source.access(), "payments", &messages(100..130));
-    node.wait_for("/v1/streams/dr.payments", "both faults", 3 * super::STATUS_TIMEOUT, |stream| {
-        stream["partition_states"]["faulted"] == QUEUES
-    });
-    let figures = &node.get(LINK)["figures"];
-    assert!(figures["lag_messages"].is_null() && figures["rpo_seconds"].is_null(), "{figures}");
-    succeeded(&node.command(&["stream", "resolve", "dr.payments", "--all", "--restart", "earliest"]));
+    wait(&node, LINK, "the new stream", |link| link["figures"]["stream_states"]["running"] == TOPICS + 2);
     node.wait_through("dr.payments", 15);
     java::consume(&source.access(), "payments", "billing", "number", Some(10));
     let offset = |cluster: &Cluster, queue| cluster.admin().group_offset(0, "billing", "payments", queue);

@@ -65,7 +65,7 @@ frozen! {
         StreamFaulted(Name),
         NoAnswer(Name),
         Diverted(Name),
-    };
+    } later { Expired };
     enum SiteCommand = site::SiteCommand {
         Put { spec: SiteSpec, expected: Option<u64> },
         Delete { site: Name },

@@ -55,6 +55,27 @@ pub(crate) fn refusal(broker: &str, probe: &Probe) -> Option<String> {
     }
 }
 
+/// Finds masters that an operator drains with `brokerPermission=4`, and whose topics other masters have too. Marks
+/// their topics as closed, as name servers show them.
+pub(crate) async fn close_drained(client: &Client, tables: &mut Tables) -> BTreeSet<Arc<str>> {
+    let asked = tables.keys().filter(|_| tables.len() > 1).map(|broker| async move {
+        let settings = timeout(REQUEST_TIMEOUT, client.broker_settings(broker, &[PERMISSION])).await.ok()?.ok()??;
+        let permission = Permission(settings.get(PERMISSION)?.parse().ok()?);
+        (permission.is_readable() && !permission.is_writable()).then(|| Arc::clone(broker))
+    });
+    let read_only = BTreeSet::from_iter(join_all(asked).await.into_iter().flatten());
+    let is_served = |topic: &String| {
+        let mut others = tables.iter().filter(|(broker, _)| !read_only.contains(*broker));
+        others.any(|(_, table)| table.get(topic).is_some_and(|settings| settings.write_queues > 0))
+    };
+    let drained = tables.iter().filter(|(broker, table)| read_only.contains(*broker) && table.keys().all(is_served));
+    let drained = BTreeSet::from_iter(drained.map(|(broker, _)| Arc::clone(broker)));
+    for (_, table) in tables.iter_mut().filter(|(broker, _)| drained.contains(*broker)) {
+        table.values_mut().for_each(|settings| settings.permission = settings.permission.writable(false));
+    }
+    drained
+}
+
 /// An instance of a link.
 pub(super) struct Subject<'a> {
     pub(super) instances: &'a Arc<ClientPool>,
@@ -62,6 +83,7 @@ pub(super) struct Subject<'a> {
     pub(super) view: &'a State,
     pub(super) link: &'a Link,
     pub(super) at: &'a Name,
+    pub(super) drained: &'a BTreeSet<Arc<str>>,
 }
 
 impl Subject<'_> {
@@ -87,7 +109,7 @@ impl Subject<'_> {
         let takes_batches = answers
             .iter()
             .all(|answers| answers.settings.as_ref().is_some_and(|known| known.contains_key(NEWER_THAN_BATCHES)));
-        answers.into_iter().for_each(|answers| answers.judge(proof));
+        answers.into_iter().for_each(|answers| answers.judge(self.drained, proof));
         (round_trips.into_iter().max().unwrap_or_default(), takes_batches)
     }
 
@@ -137,12 +159,15 @@ struct Answers<'a> {
 }
 
 impl Answers<'_> {
-    fn judge(self, proof: &mut Proof) {
+    fn judge(self, drained: &BTreeSet<Arc<str>>, proof: &mut Proof) {
         let Self { broker, settings, probe, disk, groups } = self;
         let Proof { problems, warnings, probed, .. } = proof;
         let number = |name| settings.as_ref()?.get(name)?.parse::<u32>().ok();
         match number(PERMISSION).map(Permission) {
             Some(permission) if permission.is_readable() && permission.is_writable() => {}
+            Some(_) if drained.contains(broker) => {
+                warnings.push(format!("broker {broker} is read-only, so producers would use only the others"))
+            }
             Some(Permission(bits)) => {
                 problems.push(format!("broker {broker} has brokerPermission={bits}, and applications need 6"))
             }

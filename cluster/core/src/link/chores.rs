@@ -1,0 +1,46 @@
+//! Deleted topics and retired brokers of a link.
+
+use serde::{Deserialize, Serialize};
+
+use super::Link;
+use crate::ids::{LinkId, StreamId, Timestamp};
+use crate::name::Name;
+
+/// A topic that was deleted at the primary. The link neither copies, opens nor creates it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedTopic {
+    /// The primary at that time.
+    pub instance: Name,
+    /// Time at which that was noticed.
+    pub at: Timestamp,
+    /// Number of its messages that were seen and not copied.
+    pub uncopied: u64,
+    /// True if its copy was known to be closed to producers.
+    pub is_copy_closed: bool,
+}
+
+/// Proposed by nodes. Each is ignored if it is outdated. `noticed` is [`DeletedTopic::at`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChoreCommand {
+    /// The source topic of a stream from the primary was deleted.
+    Deleted { stream: StreamId, topic: DeletedTopic },
+    /// A deleted topic is in use again at an instance. It gets new streams.
+    Recreated { link: LinkId, topic: String, noticed: Timestamp, instance: Name },
+    /// The copy of a deleted topic is gone too. Removes its streams.
+    Forget { link: LinkId, topic: String, noticed: Timestamp },
+    /// Finds other target queues for a stream that copies into retired ones.
+    Retarget { stream: StreamId },
+}
+
+impl Link {
+    /// The command that says that a broker is gone for good.
+    #[must_use]
+    pub fn retire_command(&self, at: &Name, broker: &str) -> String {
+        let name = &self.spec.name;
+        // New streams wait for it, and have no queues to retire.
+        if self.extensions.brokers.get(at).is_some_and(|brokers| brokers.contains(broker)) {
+            return format!("causeway link refill {name}");
+        }
+        format!("causeway link retire-queues {name} --broker {broker} --from {at}")
+    }
+}

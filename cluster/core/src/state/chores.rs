@@ -1,0 +1,175 @@
+//! Keeps a link running when topics are deleted and brokers are retired.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{Entry, State};
+use crate::fault::Fault;
+use crate::ids::{LinkId, StreamId, Timestamp};
+use crate::link::{ChoreCommand, DeletedTopic, Link};
+use crate::name::Name;
+use crate::outcome::Outcome;
+use crate::partition::{Partition, PartitionId};
+use crate::source_queue::QueuePhase;
+use crate::stream::{DesiredState, Stream};
+use crate::topic::{QueueId, StartPosition};
+
+impl State {
+    pub(super) fn do_chore(&mut self, command: &ChoreCommand, entry: Entry) -> Outcome {
+        let done = match command {
+            ChoreCommand::Deleted { stream, topic } => self.note_deleted(*stream, topic, entry),
+            ChoreCommand::Recreated { link, topic, noticed, instance } => {
+                self.note_recreated((*link, topic, *noticed), instance, entry)
+            }
+            ChoreCommand::Forget { link, topic, noticed } => self.forget_topic((*link, topic, *noticed)),
+            ChoreCommand::Retarget { stream } => self.retarget(*stream, entry),
+        };
+        Outcome::Recorded { refused: usize::from(done.is_none()) }
+    }
+
+    fn streams_of_topic(&self, link: &Link, topic: &str) -> Vec<Name> {
+        let streams = link.ends().into_iter().filter_map(|at| self.link_stream(link, &self.topic_at(link, topic, at)));
+        streams.map(|stream| stream.spec.name.clone()).collect()
+    }
+
+    /// The link's version stays, so a saved plan remains valid.
+    fn note_deleted(&mut self, id: StreamId, deleted: &DeletedTopic, entry: Entry) -> Option<()> {
+        let stream = self.stream_by_id(id)?;
+        let is_current = |link: &&Link| link.primary == deleted.instance && link.spec.selects_stream(stream);
+        let (link, member) = (self.link_of_stream(stream).filter(is_current)?, stream.link.clone()?);
+        for name in self.streams_of_topic(link, &member.topic) {
+            self.set_desired(&name, DesiredState::Paused, entry.at).ok()?;
+            let extensions = &mut self.streams.get_mut(&name)?.extensions;
+            (extensions.is_deleted, extensions.comparing_since) = (true, None);
+        }
+        let extensions = &mut self.links.get_mut(&member.link)?.extensions;
+        extensions.pending.remove(&member.topic);
+        extensions.deleted.insert(member.topic.clone(), deleted.clone());
+        if !self.is_comparing(self.links.get(&member.link)?) {
+            self.links.get_mut(&member.link)?.extensions.brokers.clear();
+        }
+        let values = [("topic", member.topic), ("uncopied_messages", deleted.uncopied.to_string())];
+        self.audit_own("link.topic_deleted", &member.link, &values, entry);
+        Some(())
+    }
+
+    /// Removes the streams of a deleted topic, and returns the link without it.
+    fn without_deleted(&mut self, (id, topic, noticed): (LinkId, &str, Timestamp)) -> Option<Link> {
+        let mut link = self.link_by_id(id).filter(|link| !link.is_moving())?.clone();
+        link.extensions.deleted.remove(topic).filter(|deleted| deleted.at == noticed)?;
+        self.streams_of_topic(&link, topic).iter().for_each(|name| drop(self.remove_stream(name)));
+        Some(link)
+    }
+
+    fn forget_topic(&mut self, deleted: (LinkId, &str, Timestamp)) -> Option<()> {
+        let (mut link, topic) = (self.without_deleted(deleted)?, deleted.1);
+        link.homes.retain(|place, _| place.topic != topic);
+        link.extensions.given_up.remove(topic);
+        self.links.insert(link.spec.name.clone(), link).map(drop)
+    }
+
+    /// The topics are compared, so it does not matter whether the broker has kept old messages.
+    fn note_recreated(&mut self, deleted: (LinkId, &str, Timestamp), at: &Name, entry: Entry) -> Option<()> {
+        let (mut link, topic) = (self.without_deleted(deleted)?, deleted.1.to_owned());
+        let (standby, other) = (link.standby().clone(), link.other_instance(at).clone());
+        link.extensions.pending.insert(topic.clone(), ());
+        link.extensions.given_up.insert(topic, (other, entry.at));
+        link.extensions.reset_at = Some(entry.at);
+        super::refill::expect_gaps(&mut link, &standby, entry);
+        if *at == standby {
+            super::ending::open_again(&mut link);
+        }
+        self.keep_changed(link, entry);
+        Some(())
+    }
+
+    /// Keeps a later comparison from copying the messages of a retired queue back to the primary, whose consumers have
+    /// had them. Not after a failover: the standby may hold messages that the primary never had.
+    pub(super) fn give_up_history(&mut self, id: StreamId, at: Timestamp) -> Option<()> {
+        let stream = self.stream_by_id(id)?;
+        let (member, target) = (stream.link.clone()?, stream.spec.target.instance.clone());
+        let link = self.links.get_mut(&member.link)?;
+        let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
+        (link.is_closed(&target) && has_drained)
+            .then(|| _ = link.extensions.given_up.insert(member.topic, (target, at)))
+    }
+
+    /// Queues of a stream's target topic that are in some phases, as the opposite stream knows them.
+    fn target_queues(&self, stream: &Stream, is_wanted: impl Fn(QueuePhase) -> bool) -> BTreeSet<QueueId> {
+        let partitions = self.opposite_of(stream).into_iter().flat_map(|opposite| self.partitions_of(opposite.id));
+        let wanted = partitions.filter(|(_, partition)| is_wanted(partition.queue.phase));
+        wanted.map(|(id, partition)| partition.source(id).queue_id()).collect()
+    }
+
+    /// Queues of a stream's target topic that an operator has given up.
+    pub(super) fn retired_targets(&self, stream: &Stream) -> BTreeSet<QueueId> {
+        self.target_queues(stream, |phase| matches!(phase, QueuePhase::Retired(_)))
+    }
+
+    /// Partitions that copy into retired queues, and can get others now.
+    #[must_use]
+    pub fn to_retarget(&self, link: &Link, stream: &Stream) -> Vec<PartitionId> {
+        let retired = self.retired_targets(stream);
+        let is_possible = || match link.is_closed(&stream.spec.target.instance) {
+            true => self.expect_refillable(&link.spec.name).is_ok(),
+            false => !self.target_queues(stream, |phase| phase == QueuePhase::Open).is_empty(),
+        };
+        let stranded = self.partitions_of(stream.id).filter(|(_, partition)| retired.contains(&partition.target));
+        let stranded = Vec::from_iter(stranded.map(|(id, _)| id.clone()));
+        if stranded.is_empty() || is_possible() { stranded } else { Vec::new() }
+    }
+
+    /// A standby gets the messages of its retired queues again. An instance with consumers only gets later ones.
+    fn retarget(&mut self, id: StreamId, entry: Entry) -> Option<()> {
+        let stream = self.stream_by_id(id)?.clone();
+        let (link, at) = (self.link_of_stream(&stream)?, &stream.spec.target.instance);
+        let stranded = Some(self.to_retarget(link, &stream)).filter(|stranded| !stranded.is_empty())?;
+        if link.is_closed(at) {
+            let (name, retired) = (link.spec.name.clone(), self.retired_targets(&stream));
+            self.note_loss(at, &[id], entry);
+            if let Some(awaited) = self.links.get_mut(&name)?.extensions.brokers.get_mut(at) {
+                awaited.retain(|broker| retired.iter().all(|queue| queue.broker != *broker));
+            }
+            return Some(());
+        }
+        let load = |queue: QueueId| {
+            let load = self.partitions_of(id).filter(|(_, partition)| partition.target == queue).count();
+            (queue, load)
+        };
+        let open = self.target_queues(&stream, |phase| phase == QueuePhase::Open);
+        let mut loads = BTreeMap::from_iter(open.into_iter().map(load));
+        for id in &stranded {
+            let partition = self.partitions.get_mut(id)?;
+            // The number of a queue can be a priority.
+            let number = partition.target.queue;
+            let (queue, load) = loads.iter_mut().min_by_key(|(queue, load)| (queue.queue != number, **load))?;
+            *load = load.saturating_add(1);
+            continue_in(partition, queue.clone());
+        }
+        if stream.comparing_since().is_some() {
+            self.compare(id, entry.at);
+        }
+        Some(())
+    }
+}
+
+/// Restarts a partition at its checkpoint, with another target queue.
+fn continue_in(partition: &mut Partition, target: QueueId) {
+    let retired = std::mem::replace(&mut partition.target, target);
+    if let Some(checkpoint) = partition.checkpoint.take() {
+        partition.start = StartPosition::Offset(checkpoint.source_next);
+        if let QueuePhase::Ended(end) | QueuePhase::Retired(Some(end)) = &mut partition.queue.phase {
+            end.begin = checkpoint.source_next;
+        }
+    }
+    partition.source_incarnation = partition.source_incarnation.next();
+    partition.target_incarnation = partition.target_incarnation.next();
+    (partition.furthest_next, partition.group_offsets) = (0, Arc::default());
+    partition.activations.clear();
+    partition.fault.take_if(|raised| matches!(raised.fault, Fault::TargetLost { .. } | Fault::TargetTailGone { .. }));
+    if let Some(overlap) = partition.extensions.overlap.as_mut().map(Arc::make_mut) {
+        (overlap.target_end, overlap.copies_from) = (0, 0);
+        overlap.spans.retain(|span| span.queue != retired);
+    }
+    partition.start_epoch();
+}
