@@ -1,7 +1,7 @@
 //! Faults: errors that stop a partition until an operator decides.
 //!
-//! A fault is never resolved automatically, because continuing would skip, duplicate or mix messages. Outages are not
-//! faults: they block a partition until they are over.
+//! Continuing could skip, duplicate or mix messages. Only a link decides by itself, where retention has removed nothing
+//! that is needed. Outages are not faults: they block a partition until they are over.
 
 use serde::{Deserialize, Serialize};
 

@@ -370,6 +370,8 @@ extensions! {
         805 => deleted: SharedMap<String, DeletedTopic>,
         /// By topic: a standby's messages from before this time are not copied back, because the primary gave them up.
         806 => given_up: SharedMap<String, (Name, Timestamp)>,
+        /// Time at which an operator last asked for a refill. It also brings messages that expired at the standby.
+        820 => refilled_at: Option<Timestamp>,
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
-use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, discount_backlogs, look};
+use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
 use crate::offsets::pops::Pops;
 use crate::offsets::stream_groups::StreamGroups;
 use crate::offsets::sync::keeps_groups;
@@ -156,6 +156,7 @@ pub async fn looks(
     if group.is_none() {
         // Without it, the counts of the list are upper bounds.
         _ = timeout_at(deadline, discount_backlogs(&ends, view, &mut translator, &mut comparison)).await;
+        count_expired(&ends, (view, link, way), &translator, &mut comparison, deadline).await;
     }
     Ok((ends, comparison))
 }
@@ -174,6 +175,7 @@ fn shown(
         let behind = standing.reached.saturating_sub(standing.found?);
         Some(u64::try_from(behind).unwrap_or(0))
     });
+    let repeated = repeated.chain(looks.iter().map(|look| Some(look.refilled)));
     let waiting = || {
         let others = counted(remarks.waiting.len(), "group");
         format!("{others} wait for their turn, this one among them: those in use come first")

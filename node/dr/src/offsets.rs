@@ -11,6 +11,7 @@ mod failure_log;
 mod group_creation;
 pub mod groups;
 mod idle_groups;
+pub(crate) mod needs;
 pub(crate) mod policy;
 pub mod pops;
 mod shared_queues;

@@ -6,10 +6,12 @@
 //!
 //! [`sync`] creates a stream for each topic, within the limit of [`size`]. [`primary`] finds messages that no stream
 //! knows of. [`refill`] notices lost messages, and compares topics. [`chores`] notices deleted topics.
+//! `retention` resolves harmless faults.
 
 pub mod chores;
 pub mod primary;
 pub mod refill;
+mod retention;
 pub mod size;
 pub mod sync;
 

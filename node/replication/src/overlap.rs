@@ -23,13 +23,17 @@ use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use futures::future::try_join_all;
 
-use self::matching::{Expired, Matching, Scan};
+pub use self::matching::born;
+use self::matching::{Expired, Matching, Outlived, Scan};
 use crate::ports::{Queue, Read, Source};
 use crate::request_error::RequestError;
 use crate::stream_rules::rulebook;
 
 /// Shortest time for which brokers can be set to keep messages, in ms.
 const SHORTEST_RETENTION: i64 = 3_600_000;
+
+/// Time by which a message may be born after one that follows it in its queue, in ms: the timeout of a send.
+const DISORDER: i64 = 3_000;
 
 /// Opens the queues of instances.
 pub trait Topics {
@@ -39,6 +43,16 @@ pub trait Topics {
 
     /// Milliseconds by which the clock of a queue's broker is ahead of the cluster's.
     fn clock_ahead(&self, queue: &Self::Queue) -> impl Future<Output = i64>;
+
+    /// Store time of the oldest message of a queue's broker, if that is known to have deleted older ones.
+    fn retained_since(&self, _queue: &Self::Queue) -> impl Future<Output = Result<Option<i64>, RequestError>> {
+        std::future::ready(Ok(None))
+    }
+
+    /// Offset of the slowest consumer group in a queue, if it is to get messages that the other instance has deleted.
+    fn needed_from(&self, _topic: &Endpoint, _queue: &QueueId) -> Option<i64> {
+        None
+    }
 }
 
 /// Streams of other links that must have caught up before a topic is compared. Otherwise they could bring a message to
@@ -102,7 +116,7 @@ pub async fn compare<T: Topics>(
             matching.filters.insert(stream.spec.source.instance == link.primary, rulebook(view, stream, &[], None)?);
         }
         for (id, partition) in open_partitions(view, stream) {
-            Part { link, stream, id, partition }.exclude_unwanted(topics, &mut matching).await?;
+            Part { link, stream, id, partition }.exclude_unwanted(topics, view, &mut matching).await?;
         }
     }
     matching.run().await?;
@@ -130,10 +144,11 @@ impl Part<'_> {
     }
 
     /// Excludes messages that the target lacks for a reason: they are from before the link, an operator has dropped
-    /// them, or the target's retention has removed them.
+    /// them, or the target's retention has removed them and no group needs them.
     async fn exclude_unwanted<T: Topics>(
         self,
         topics: &T,
+        view: &State,
         matching: &mut Matching<T::Queue>,
     ) -> Result<(), RequestError> {
         let (link, from) = (self.link, &self.stream.spec.source.instance);
@@ -145,7 +160,17 @@ impl Part<'_> {
         } else {
             target.oldest.filter(|_| has_removed)
         };
-        let scan = matching.scan_mut(self.reads_primary(), &self.partition.source(self.id).queue_id())?;
+        let source = self.partition.source(self.id).queue_id();
+        let outlived_before = match target.oldest {
+            _ if !link.is_closed(from) || matching.scan(self.reads_primary(), &source)?.offsets.is_empty() => None,
+            _ if has_removed => born_before.map(|time| time.saturating_add(DISORDER)),
+            // A queue whose messages have all expired may have begun again at 0.
+            oldest if oldest.is_none() || oldest > matching.scan(self.reads_primary(), &source)?.oldest => {
+                topics.retained_since(&target.queue).await?
+            }
+            _ => None,
+        };
+        let scan = matching.scan_mut(self.reads_primary(), &source)?;
         if let Some(checkpoint) = &self.partition.checkpoint {
             scan.held.insert(scan.offsets.start..checkpoint.source_next.min(scan.offsets.end));
             return Ok(());
@@ -157,6 +182,17 @@ impl Part<'_> {
         scan.expired = born_before.map(|born_before| Expired {
             born_before,
             stored_before: by_broker(parted).saturating_sub(SHORTEST_RETENTION),
+        });
+        if let Some(offset) = topics.needed_from(&self.stream.spec.source, &source) {
+            // All groups have consumed the earlier ones, however young they are. Some would get them again.
+            let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before: i64::MAX };
+            (scan.expired, scan.needed_from) = (born_before.map(expired), offset);
+        }
+        let drained_at = link.extensions.moved_at.filter(|_| link.extensions.lost_at.is_none() && !link.undecided);
+        scan.outlived = outlived_before.zip(view.instances.get(&link.primary)).map(|(born_before, primary)| Outlived {
+            primary: primary.identity,
+            born_before,
+            drained_at: drained_at.map_or(0, by_broker),
         });
         scan.produced_since = by_broker(link.produced_since(from));
         let start = match self.partition.start {

@@ -3,6 +3,7 @@
 pub(crate) mod adoption;
 #[cfg(test)]
 pub(crate) mod duplicates;
+pub mod expiry;
 pub(crate) mod late;
 pub mod offset_map;
 pub(crate) mod recovery;

@@ -36,6 +36,8 @@ impl RequestKind {
             request::QUERY_CONSUMER_OFFSET | request::UPDATE_CONSUMER_OFFSET | request::GET_ALL_CONSUMER_OFFSET => {
                 Self::Offset
             }
+            // It checks the answer to a request that has had its turn.
+            request::GET_EARLIEST_MSG_STORETIME => Self::Offset,
             request::GET_MIN_OFFSET | request::GET_MAX_OFFSET | request::SEARCH_OFFSET_BY_TIMESTAMP if is_urgent => {
                 Self::Offset
             }

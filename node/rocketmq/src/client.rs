@@ -58,6 +58,7 @@ pub(crate) mod probe;
 mod proxied;
 pub(crate) mod pull;
 mod releases;
+pub(crate) mod retention;
 pub(crate) mod rights;
 mod routes;
 pub(crate) mod send;
@@ -91,6 +92,7 @@ pub(crate) struct Inner {
     dispatch_requests: ByBroker<SharedRequest<Result<Option<Dispatched>, Error>>>,
     limit_requests: ByBroker<SharedRequest<Result<Option<BrokerLimits>, Error>>>,
     held_back: ByBroker<held_back::Kept>,
+    deletions: ByBroker<retention::Deletions>,
     new_topics: ByBroker<NewTopics>,
     pub(crate) clocks: BrokerClocks,
     pub(crate) proxied: ProxiedConsumers,
@@ -139,6 +141,7 @@ impl Client {
             dispatch_requests: ByBroker::default(),
             limit_requests: ByBroker::default(),
             held_back: ByBroker::default(),
+            deletions: ByBroker::default(),
             new_topics: ByBroker::default(),
             clocks,
             proxied: ProxiedConsumers::default(),

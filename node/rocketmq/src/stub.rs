@@ -98,8 +98,8 @@ impl Stub {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
         let shared = Arc::new(Shared {
+            store: Mutex::new(Store::new(address, options.version)),
             options,
-            store: Mutex::new(Store::new(address)),
             stored: Mutex::default(),
             faults: Mutex::default(),
             accepted: AtomicU64::new(0),

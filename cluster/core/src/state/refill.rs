@@ -29,7 +29,10 @@ impl State {
                 let standby = self.expect_refillable(link)?.standby().clone();
                 let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
                 self.note_loss(&standby, &streams, entry);
-                self.links.entry(link.clone()).and_modify(|link| link.extensions.brokers.clear());
+                self.links.entry(link.clone()).and_modify(|link| {
+                    link.extensions.brokers.clear();
+                    link.extensions.refilled_at = (entry.version >= 8).then_some(entry.at);
+                });
             }
             RecoveryCommand::Replace { instance, by } => {
                 return self.keeping_topics(entry, |state| state.replace_instance(instance, by, entry));

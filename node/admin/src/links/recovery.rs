@@ -54,7 +54,15 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
         app.change(&who, Command::Recovery(RecoveryCommand::Refill { link: name.clone() })).await?;
         format!("link {name} fills {standby} from {primary}: see causeway link readiness {name}")
     };
-    Ok(json(&ChangePlan { dry_run, effects: vec![effect] }))
+    let expired = if view.cluster_version >= 8 {
+        format!(
+            "messages that {standby} has deleted and a group still needs are stored after newer ones: a group that \
+             is behind at a move gets them out of order or again, as counted by causeway link groups {name}"
+        )
+    } else {
+        format!("messages that have expired at {standby} are brought only after causeway cluster finish-upgrade")
+    };
+    Ok(json(&ChangePlan { dry_run, effects: vec![effect, expired] }))
 }
 
 async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

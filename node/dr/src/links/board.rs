@@ -46,6 +46,7 @@ pub struct LinkBoard {
     compared: Mutex<BTreeMap<LinkId, Timestamp>>,
     rule_obstacles: Mutex<BTreeMap<LinkId, String>>,
     comparisons: Mutex<BTreeMap<LinkId, String>>,
+    expired: Mutex<BTreeMap<LinkId, u64>>,
     /// Differences of users. They are only checked on request, so they are not counted.
     access: Mutex<BTreeMap<LinkId, KnownDrift>>,
 }
@@ -75,6 +76,12 @@ impl LinkBoard {
             Some(why) => all.insert(link, why),
             None => all.remove(&link),
         }
+    }
+
+    /// Adds messages that expired before they were copied, and that nobody needed. Returns their total on this node.
+    pub(crate) fn count_expired(&self, link: LinkId, messages: u64) -> u64 {
+        let mut all = self.expired.lock().unwrap_or_else(PoisonError::into_inner);
+        *all.entry(link).and_modify(|total| *total = total.saturating_add(messages)).or_insert(messages)
     }
 
     /// Remarks on the groups that this node syncs.
@@ -144,6 +151,7 @@ impl LinkBoard {
         self.compared.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.rule_obstacles.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.comparisons.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
+        self.expired.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.clients.keep_current(view);
         self.traffic.keep_current(view);
         for known in [&self.drifts, &self.access] {

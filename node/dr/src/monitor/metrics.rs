@@ -52,7 +52,8 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>) {
     let is_reporting = acts(node);
     // A spare has no RPO and no standby to alert on.
     let active = || view.links.iter().filter(|(_, link)| !link.extensions.is_spare);
-    for (name, _) in active() {
+    for (name, link) in active() {
+        page.count(&names::LINK_EXPIRED, &[("link", name.as_str())], links.count_expired(link.id, 0));
         page.count(&names::LINK_REPORTING, &[("link", name.as_str())], u64::from(is_reporting));
     }
     if !is_reporting || view.links.is_empty() {

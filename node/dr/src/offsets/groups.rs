@@ -10,6 +10,7 @@
 mod backlog;
 mod common;
 mod due;
+mod expired;
 mod queues;
 mod tables;
 
@@ -30,6 +31,7 @@ use causeway_runtime::group_names::{GroupNames, is_kept};
 
 pub(crate) use self::backlog::discount_backlogs;
 use self::due::DueGroups;
+pub(crate) use self::expired::count_expired;
 use self::queues::Queues;
 use self::tables::{OffsetTables, has_topic};
 use crate::links::client_and_masters;
@@ -102,6 +104,10 @@ pub struct GroupLook {
     pub standings: Vec<TargetOffsets>,
     /// Reason why the offsets of some queues are unknown.
     pub failure: Option<String>,
+    /// Unconsumed messages that the source holds and the target's retention has deleted. An upper bound with a filter.
+    pub expired: u64,
+    /// Consumed messages that a refill has put after unconsumed ones, so that a move repeats them.
+    pub refilled: u64,
 }
 
 /// Result of a comparison.
@@ -116,6 +122,8 @@ pub struct Comparison {
     pub left_out: BTreeSet<GroupTopic>,
     /// Set if only these groups were compared, because nothing has changed for the others.
     pub only: Option<BTreeSet<String>>,
+    /// Committed offsets at the source, by the full names of their groups. Only [`look`] sets them.
+    pub at_source: BTreeMap<String, Offsets>,
 }
 
 impl Comparison {
@@ -236,7 +244,9 @@ pub async fn look(
     translator: &mut OffsetTranslator,
     pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
-    look_again(ends, scope, &mut Compared::default(), translator, pops).await
+    let mut compared = Compared::default();
+    let comparison = look_again(ends, scope, &mut compared, translator, pops).await?;
+    Ok(Comparison { at_source: compared.source.groups, ..comparison })
 }
 
 /// Like [`look`], for the groups that are due.
@@ -310,6 +320,7 @@ pub(super) async fn look_again(
         compared: queues.first_partitions(),
         left_out: scope.left_out.clone(),
         only,
+        at_source: BTreeMap::new(),
     })
 }
 

@@ -47,6 +47,11 @@ impl OffsetTranslator {
         consumed.iter().map(|(id, offset)| Some((self.0.get(id)?, *offset))).collect()
     }
 
+    /// See [`OffsetMap::has_found_copy`].
+    pub(super) fn has_found_copy(&self, id: &PartitionId, offset: i64) -> bool {
+        self.0.get(id).is_some_and(|map| map.has_found_copy(offset))
+    }
+
     /// Translates offsets. If these are those of all groups, it drops what is not asked for.
     pub(super) async fn answer(
         &mut self,

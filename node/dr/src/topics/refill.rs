@@ -22,6 +22,7 @@ use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, queue_of};
 use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::group_names::is_kept;
 use causeway_runtime::losses::{Losses, wait_for_dispatch};
 use causeway_runtime::proposer::Proposer;
 use causeway_runtime::supervisor::recognition::recognise;
@@ -33,6 +34,9 @@ use tokio::time::{Instant, timeout};
 use crate::links::board::LinkBoard;
 use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
+use crate::offsets::groups::{Ends, TopicQueue};
+use crate::offsets::needs::{Needs, needs};
+use crate::offsets::sync::keeps_groups;
 
 /// Time between two looks for streams that wait, and between two checks of a standby.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,6 +76,7 @@ pub async fn keep<P: Proposer + Sync>(refilling: Refilling<P>) {
     tokio::join!(
         rounds::repeat(CHECK_INTERVAL, CONCURRENCY, links, |link, checks| refilling.check(link, checks)),
         rounds::repeat(COMPARE_INTERVAL, CONCURRENCY, links, |link, seen| refilling.compare_all(link, seen, &readers)),
+        rounds::repeat(COMPARE_INTERVAL, CONCURRENCY, links, |link, examined| refilling.pass_retention(link, examined)),
     );
 }
 
@@ -156,7 +161,15 @@ impl<P: Proposer + Sync> Refilling<P> {
             }
             // One request tells for all topics that an instance is away.
             try_join_all(link.ends().map(|at| answering_brokers(&self.instances, &view, at))).await?;
-            let results = futures::stream::iter(waiting).map(|stream| self.compare_one(stream, readers));
+            let needs = match self.needs(&view, link).await {
+                Err(RequestError { code: ErrorCode::InstanceDenied | ErrorCode::InstanceRefused, why }) => {
+                    tracing::warn!(link = %link.spec.name, why, "without group offsets, a refill brings no expired messages");
+                    Needs::new()
+                }
+                needs => needs?,
+            };
+            let topics = &Reading { instances: &self.instances, readers, primary: &link.primary, needs };
+            let results = futures::stream::iter(waiting).map(|stream| self.compare_one(stream, topics));
             results.buffer_unordered(4 * READERS).fold(Ok(()), async |all, one| all.and(one)).await
         };
         let failure = compared.await.err().map(|failure: RequestError| failure.why);
@@ -168,8 +181,27 @@ impl<P: Proposer + Sync> Refilling<P> {
         seen
     }
 
+    /// Offsets of the groups that a refill is for. None if no operator has asked for it, because it reorders messages.
+    async fn needs(&self, view: &State, link: &Link) -> Result<Needs, RequestError> {
+        if !keeps_groups(link) || link.extensions.refilled_at.is_none_or(|at| Some(at) != link.extensions.reset_at) {
+            return Ok(Needs::new());
+        }
+        let way = (&link.primary, link.standby());
+        let ends = &Ends::connect(&self.instances, way).await?;
+        let brokers = ends.source_brokers.iter().map(ToString::to_string).collect();
+        let mut needs = needs(ends, (view, link, way), &brokers).await?;
+        needs.values_mut().for_each(|groups| groups.retain(|group, _| is_kept(link, group)));
+        // A group that has moved to the standby left old offsets behind.
+        let groups = BTreeSet::from_iter(needs.values().flat_map(BTreeMap::keys).cloned());
+        let asked = futures::stream::iter(groups)
+            .map(|group| async move { ends.is_used_at_standby(link, &group).await.unwrap_or(false).then_some(group) });
+        let moved: BTreeSet<_> = asked.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
+        needs.values_mut().for_each(|groups| groups.retain(|group, _| !moved.contains(group)));
+        Ok(needs)
+    }
+
     /// Ends early if the result would be outdated.
-    async fn compare_one(&self, stream: &Stream, readers: &Semaphore) -> Result<(), RequestError> {
+    async fn compare_one(&self, stream: &Stream, topics: &Reading<'_>) -> Result<(), RequestError> {
         let mut views = self.proposer.watch();
         let is_outdated = |view: &Arc<State>| {
             view.streams
@@ -179,7 +211,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         let command = tokio::select! {
         biased;
         _ = views.wait_for(is_outdated) => None,
-        command = Box::pin(self.next_command(stream.id, readers)) => command?,
+        command = Box::pin(self.next_command(stream.id, topics)) => command?,
         };
         let Some(command) = command else { return Ok(()) };
         let outcome = self.proposer.propose(Command::Recovery(command)).await;
@@ -194,7 +226,7 @@ impl<P: Proposer + Sync> Refilling<P> {
     }
 
     /// The result of the comparison, or a command that has to precede it.
-    async fn next_command(&self, id: StreamId, readers: &Semaphore) -> Result<Option<RecoveryCommand>, RequestError> {
+    async fn next_command(&self, id: StreamId, topics: &Reading<'_>) -> Result<Option<RecoveryCommand>, RequestError> {
         let view = self.proposer.view();
         let Some((stream, link)) =
             view.stream_by_id(id).and_then(|stream| Some((stream, view.link_of_stream(stream)?)))
@@ -216,7 +248,7 @@ impl<P: Proposer + Sync> Refilling<P> {
             return Err(RequestError::new(ErrorCode::Busy, "the failover of another link has to end first"));
         }
         for feeder in feeders(&view, link, stream) {
-            match self.wait_for(&view, feeder).await {
+            match self.wait_for(topics, &view, feeder).await {
                 Err(failure) if is_silence(&failure) || failure.code == ErrorCode::TopicMissing => {
                     return Ok(Some(RecoveryCommand::Compare { stream: feeder.id }));
                 }
@@ -228,18 +260,18 @@ impl<P: Proposer + Sync> Refilling<P> {
             compared_queues(&view, &pair).into_iter().map(|(topic, queue)| (&topic.instance, queue.broker)),
         );
         try_join_all(brokers.iter().map(|(at, broker)| wait_for_dispatch(&self.instances, at, broker))).await?;
-        let _turn = readers.acquire().await;
-        Ok(Some(RecoveryCommand::Compared { streams: compare(self, &view, link, &pair).await? }))
+        let _turn = topics.readers.acquire().await;
+        Ok(Some(RecoveryCommand::Compared { streams: compare(topics, &view, link, &pair).await? }))
     }
 
     /// Waits until a stream has copied what its source holds now.
-    async fn wait_for(&self, view: &State, stream: &Stream) -> Result<(), RequestError> {
+    async fn wait_for(&self, topics: &Reading<'_>, view: &State, stream: &Stream) -> Result<(), RequestError> {
         let (source, target) = (&stream.spec.source, &stream.spec.target);
         if view.partitions_of(stream.id).next().is_none() {
             answering_brokers(&self.instances, view, &source.instance).await?;
         }
         let ends = open_partitions(view, stream).map(async |(id, partition)| {
-            self.open(source, &partition.source(id).queue_id()).await?.maximum().await.map(|end| (id, end))
+            topics.open(source, &partition.source(id).queue_id()).await?.maximum().await.map(|end| (id, end))
         });
         let ends = try_join_all(ends).await?;
         let is_through = |now: &Arc<State>| {
@@ -257,7 +289,15 @@ impl<P: Proposer + Sync> Refilling<P> {
     }
 }
 
-impl<P> Topics for Refilling<P> {
+/// Shared by the comparisons of one link.
+struct Reading<'a> {
+    instances: &'a Arc<ClientPool>,
+    readers: &'a Semaphore,
+    primary: &'a Name,
+    needs: Needs,
+}
+
+impl Topics for Reading<'_> {
     type Queue = SourceQueue;
 
     async fn open(&self, topic: &Endpoint, queue: &QueueId) -> Result<SourceQueue, RequestError> {
@@ -267,6 +307,15 @@ impl<P> Topics for Refilling<P> {
 
     async fn clock_ahead(&self, queue: &SourceQueue) -> i64 {
         queue.client.clock_ahead(&queue.queue.broker).await.unwrap_or(0)
+    }
+
+    async fn retained_since(&self, queue: &SourceQueue) -> Result<Option<i64>, RequestError> {
+        Ok(queue.client.retained_since(&queue.queue.broker).await?)
+    }
+
+    fn needed_from(&self, topic: &Endpoint, queue: &QueueId) -> Option<i64> {
+        let groups = self.needs.get(&TopicQueue { topic: topic.topic.clone(), queue: queue.clone() });
+        groups.filter(|_| topic.instance == *self.primary)?.values().copied().min()
     }
 }
 

@@ -9,8 +9,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::InstanceIdentity;
 use causeway_core::overlap::Span;
-use causeway_core::provenance::{PROPERTY, Provenance};
+use causeway_core::provenance::{Kind, PROPERTY, Provenance};
 use causeway_core::topic::QueueId;
 use causeway_rocketmq::wire::record::Record;
 
@@ -42,6 +43,26 @@ pub(super) struct Expired {
     pub(super) stored_before: i64,
 }
 
+/// Messages of a standby that the primary is known to have had, wherever they are in the queue.
+#[derive(Clone, Copy)]
+pub(super) struct Outlived {
+    pub(super) primary: InstanceIdentity,
+    /// Earlier ones have expired there.
+    pub(super) born_before: i64,
+    /// A switchover has copied those that were produced here before this time.
+    pub(super) drained_at: i64,
+}
+
+impl Outlived {
+    fn covers(&self, record: &Record) -> bool {
+        let copy = record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok());
+        born(record) < self.born_before
+            && copy.map_or(record.store_timestamp < self.drained_at, |copy| {
+                copy.kind == Kind::Copy && copy.chain.last() == Some(&self.primary)
+            })
+    }
+}
+
 /// One queue, and what was found in it.
 pub(super) struct Scan<Q> {
     is_primary: bool,
@@ -52,6 +73,9 @@ pub(super) struct Scan<Q> {
     pub(super) oldest: Option<i64>,
     /// None once a later message was read.
     pub(super) expired: Option<Expired>,
+    /// From this offset on, messages are copied although they have expired at the other side.
+    pub(super) needed_from: i64,
+    pub(super) outlived: Option<Outlived>,
     /// Messages that were produced here before this time are not to be copied.
     pub(super) produced_since: i64,
     /// Messages that the other side has, or is not to get.
@@ -102,6 +126,8 @@ impl<Q: Queue> Scan<Q> {
             offsets,
             oldest,
             expired: None,
+            needed_from: i64::MAX,
+            outlived: None,
             produced_since: 0,
             held: Offsets::default(),
             spans: Spans::default(),
@@ -138,10 +164,13 @@ impl<Q: Queue> Scan<Q> {
     fn exclude_if_unwanted(&mut self, record: &Record) {
         self.expired = self
             .expired
+            .filter(|_| record.queue_offset < self.needed_from)
             .filter(|limit| born(record) < limit.born_before && record.store_timestamp < limit.stored_before);
-        self.may_exclude = self.expired.is_some()
+        let is_unwanted = self.expired.is_some()
+            || self.outlived.is_some_and(|outlived| outlived.covers(record))
             || (record.store_timestamp < self.produced_since && record.property(PROPERTY).is_none());
-        if self.may_exclude {
+        self.may_exclude = is_unwanted || self.outlived.is_some();
+        if is_unwanted {
             self.held.insert(record.queue_offset..record.queue_offset.saturating_add(1));
         }
     }
@@ -317,7 +346,8 @@ fn not_opened(id: &QueueId) -> RequestError {
 }
 
 /// Born timestamp at the origin. That of a copy is the first one of its batch.
-fn born(record: &Record) -> i64 {
+#[must_use]
+pub fn born(record: &Record) -> i64 {
     let copy = record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok());
     copy.map_or(record.born_timestamp, |copy| copy.born_timestamp)
 }

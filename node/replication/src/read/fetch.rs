@@ -187,6 +187,12 @@ pub(crate) async fn fetch<S: Source>(
                 if matches!(failure.code, ErrorCode::InstanceDenied | ErrorCode::InstanceRefused)
                     && let Ok(bounds) = Box::pin(reading.source.bounds()).await
                 {
+                    if place.next < bounds.minimum {
+                        return Err(PartitionExit::Fault(Fault::SourceExpired {
+                            from: place.next,
+                            to: bounds.minimum,
+                        }));
+                    }
                     // The lag of a queue that takes messages and cannot be read yet.
                     reading.condition.refused(bounds.maximum);
                 }

@@ -51,6 +51,8 @@ pub struct OffsetMap {
     /// There is no copy before this target offset.
     copies_from: i64,
     found: BTreeMap<i64, i64>,
+    /// Those of them whose copy was not seen.
+    unproven: BTreeSet<i64>,
     missed: BTreeMap<i64, (RequestError, Instant)>,
     /// Source offsets by target offset, for the opposite direction.
     passed: BTreeMap<i64, i64>,
@@ -93,6 +95,7 @@ impl OffsetMap {
             has_adopted: partition.overlap().map(|_| false),
             copies_from: partition.overlap().map_or(0, |overlap| overlap.copies_from),
             found,
+            unproven: BTreeSet::new(),
             missed,
             passed,
         }
@@ -150,6 +153,7 @@ impl OffsetMap {
     pub fn keep_only(&mut self, offsets: &BTreeSet<i64>) {
         self.passed.retain(|offset, _| offsets.contains(offset));
         self.found.retain(|offset, _| offsets.contains(offset));
+        self.unproven.retain(|offset| offsets.contains(offset));
         self.missed.retain(|offset, (_, at)| offsets.contains(offset) && at.elapsed() < RETRY_INTERVAL);
     }
 
@@ -174,7 +178,9 @@ impl OffsetMap {
             return Err(failure.clone());
         }
         let minimum = queue.minimum().await?.max(self.copies_from);
-        let found = Search::new(queue, &self.own, offset.max(self.originals_from), last).run(minimum).await;
+        let mut search = Search::new(queue, &self.own, offset.max(self.originals_from), last);
+        let found = search.run(minimum).await;
+        self.unproven.extend(search.is_unproven.then_some(offset));
         if let Ok(first) = found
             && self.began.is_some_and(|began| offset < began)
         {
@@ -212,6 +218,43 @@ impl OffsetMap {
         }
         let previous = self.of(queue, checkpoint, copy.previous_copy_end.saturating_sub(1)).await?;
         Ok(previous.filter(|previous| *previous < next).map(|previous| previous.saturating_add(1)))
+    }
+
+    /// True if [`Self::of`] has seen the first copy from this source offset on, so that none of them had expired.
+    pub fn has_found_copy(&self, offset: i64) -> bool {
+        self.found.contains_key(&offset) && !self.unproven.contains(&offset)
+    }
+
+    /// Source offsets up to the last one whose copy is before a target offset.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the target does not answer.
+    pub async fn copied_before<Q: Queue>(
+        &self,
+        queue: &Q,
+        checkpoint: &Checkpoint,
+        place: i64,
+    ) -> Result<Range<i64>, RequestError> {
+        let Some(last) = checkpoint.last_copy.filter(|_| place > self.copies_from) else { return Ok(0..0) };
+        let next = self.first_from(queue, last, place).await?;
+        Ok(self.originals_from..next.map_or(last.source_offset.saturating_add(1), |copy| copy.previous_copy_end))
+    }
+
+    /// Target offsets from `place` on, from the first to the last copy of a message before a source offset.
+    ///
+    /// # Errors
+    /// As for [`Self::of`].
+    pub async fn copies_of_earlier<Q: Queue>(
+        &mut self,
+        queue: &Q,
+        checkpoint: &Checkpoint,
+        place: i64,
+        offset: i64,
+    ) -> Result<Range<i64>, RequestError> {
+        let Some(last) = checkpoint.last_copy.filter(|_| offset > self.originals_from) else { return Ok(0..0) };
+        let first = self.first_from(queue, last, place).await?.filter(|copy| copy.place.source_offset < offset);
+        let Some(start) = first.map(|copy| copy.place.target_offset) else { return Ok(0..0) };
+        Ok(start..self.end_of_copies_before(queue, checkpoint, offset).await?.unwrap_or(start))
     }
 
     /// Fails if this partition continued after copies of another cluster in this range. A group that is placed at its

@@ -178,7 +178,8 @@ impl Subject<'_> {
             };
             let Some(place) = place else { return Ok(None) };
             if from > last.source_offset {
-                return Ok(Some(Mark { source: from, target: place }));
+                // Messages of others after the last copy may have expired.
+                return Ok(Some(Mark { source: from, target: place.max(target.minimum().await?) }));
             }
             let Shown::Records(records, _) = shown(target, place, 1, "target").await? else { return Ok(None) };
             // Retention may have removed the copies before this one. And no copy accounts for the messages that were

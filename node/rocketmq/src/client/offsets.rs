@@ -10,17 +10,19 @@ use super::{Client, field, queue_fields};
 use crate::error::Error;
 use crate::route::Queue;
 use crate::wire::code::request;
-use crate::wire::frame::Fields;
+use crate::wire::frame::Frame;
 
 impl Client {
-    /// First offset that the queue still holds. Brokers of 4.9 may return one that retention has passed.
+    /// First offset that the queue still holds. Its end if all messages have expired.
     pub async fn minimum_offset(&self, queue: &Queue) -> Result<i64, Error> {
-        self.ask_offset(queue, request::GET_MIN_OFFSET, queue_fields(queue)).await
+        let (address, answer) = self.ask_master(queue, request::GET_MIN_OFFSET, queue_fields(queue)).await?;
+        self.true_minimum(queue, offset_in(&address, &answer)?, &answer).await
     }
 
     /// One past the last offset visible to consumers. Messages that are stored but not dispatched yet are not counted.
     pub async fn maximum_offset(&self, queue: &Queue) -> Result<i64, Error> {
-        self.ask_offset(queue, request::GET_MAX_OFFSET, queue_fields(queue)).await
+        let (address, answer) = self.ask_master(queue, request::GET_MAX_OFFSET, queue_fields(queue)).await?;
+        offset_in(&address, &answer)
     }
 
     /// First offset stored at or after `timestamp_ms` (ms since 1970 by the broker's clock), or the maximum offset.
@@ -44,18 +46,20 @@ impl Client {
     /// First offset of a queue, and one past the last, from the master that the broker has by the cluster list. Works
     /// without a route of the topic.
     pub async fn bounds_by_name(&self, queue: &Queue) -> Result<(i64, i64), Error> {
-        let minimum = self.offset_by_name(queue, request::GET_MIN_OFFSET).await?;
-        Ok((minimum, self.offset_by_name(queue, request::GET_MAX_OFFSET).await?))
+        let (address, answer) =
+            self.ask_master_named(&queue.broker, request::GET_MIN_OFFSET, queue_fields(queue)).await?;
+        let (first, end) =
+            (field(&address, &answer, "offset")?, self.offset_by_name(queue, request::GET_MAX_OFFSET).await?);
+        Ok((if first < end { self.true_minimum(queue, first, &answer).await?.min(end) } else { first }, end))
     }
 
     pub(super) async fn offset_by_name(&self, queue: &Queue, code: i32) -> Result<i64, Error> {
         let (address, answer) = self.ask_master_named(&queue.broker, code, queue_fields(queue)).await?;
         field(&address, &answer, "offset")
     }
+}
 
-    async fn ask_offset(&self, queue: &Queue, code: i32, fields: Fields) -> Result<i64, Error> {
-        let (address, answer) = self.ask_master(queue, code, fields).await?;
-        let offset: i64 = field(&address, &answer, "offset")?;
-        if offset < 0 { Err(Error::malformed(&address, format!("offset {offset}"))) } else { Ok(offset) }
-    }
+fn offset_in(address: &str, answer: &Frame) -> Result<i64, Error> {
+    let offset: i64 = field(address, answer, "offset")?;
+    if offset < 0 { Err(Error::malformed(address, format!("offset {offset}"))) } else { Ok(offset) }
 }

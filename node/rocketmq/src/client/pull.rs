@@ -192,7 +192,11 @@ impl Client {
         {
             self.inner.directory.mark_stale(&queue.topic);
         }
-        pulled
+        let (pulled, connection) = pulled?;
+        if subscription.is_some() {
+            return Ok((pulled, connection));
+        }
+        Ok((self.with_true_minimum(queue, request.offset, pulled).await?, connection))
     }
 
     /// Like [`Self::pull`], from the master only, whatever the settings allow.

@@ -31,7 +31,7 @@ impl Client {
         Ok(table.ok_or_else(|| Error::malformed(&master, "topic settings"))?.topics)
     }
 
-    /// The first `queues` queues of a topic on a broker's master, usually in one request.
+    /// The first `queues` queues of a topic on a broker's master, from 5.0 on in one request.
     pub async fn queue_extents(&self, broker: &str, topic: &str, queues: u32) -> Result<Vec<QueueExtent>, Error> {
         let fields = [("topic", topic)].into_iter().collect();
         let (master, answer) = self.ask_master_named(broker, request::GET_TOPIC_STATS_INFO, fields).await?;
@@ -41,7 +41,14 @@ impl Client {
         let mut all = Vec::new();
         for id in 0..queues {
             all.push(match listed.remove(&id) {
-                Some(extent) => extent,
+                Some(extent) if extent.offsets.is_empty() => extent,
+                Some(extent) => {
+                    let Range { start, end } = extent.offsets;
+                    QueueExtent {
+                        offsets: self.true_minimum(&extent.queue, start, &answer).await?.min(end)..end,
+                        ..extent
+                    }
+                }
                 // Brokers of 4.x list only writable queues.
                 None => {
                     let queue = Queue { id, ..first.clone() };

@@ -1,15 +1,18 @@
 //! Topics, queues, routes and group offsets of a stub, and its responses.
 
+mod retention;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Map, Value, json};
 
 use super::serve::answer_to;
+use crate::client::retention::keeps_old_minimum;
 use crate::wire::batch;
 use crate::wire::code::{request, response};
 use crate::wire::frame::{Fields, Frame};
@@ -18,6 +21,9 @@ use crate::wire::record::{Record, body_crc, decode_all, encode_record};
 /// Maximum number of messages and bytes per pull, as in brokers for messages in memory.
 const PULL_MESSAGES: usize = 32;
 const PULL_BYTES: usize = 256 * 1024;
+
+/// Number of entries of a queue that a pull looks at.
+const PULL_ENTRIES: i64 = 800;
 
 /// Maximum size of a body or batch.
 const MAX_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -49,6 +55,9 @@ pub struct Store {
     pub configuration: String,
     /// Searches by time like brokers before 5.1.1.
     pub searches_loosely: bool,
+    keeps_old_minimum: bool,
+    /// Time after the newest record that has expired.
+    retained_since: Option<i64>,
     topics: BTreeMap<String, Topic>,
     groups: Map<String, Value>,
     /// By `topic@group` and queue.
@@ -65,6 +74,9 @@ struct Topic {
 #[derive(Default)]
 struct Log {
     first: i64,
+    /// Reported in place of `first`.
+    old_minimum: Option<i64>,
+    damaged: Range<i64>,
     records: Vec<Bytes>,
     /// Stored after `records`, and not readable yet.
     undispatched: Vec<Bytes>,
@@ -86,6 +98,9 @@ impl Log {
 
     /// Offset of some record with this store time, or of the last one before it.
     fn nearest_to(&self, timestamp: i64) -> i64 {
+        if self.records.is_empty() {
+            return 0;
+        }
         let first = self.first_at(timestamp);
         let behind = self.first_at(timestamp.saturating_add(1));
         let inside = behind.saturating_sub(first) / 2;
@@ -94,7 +109,7 @@ impl Log {
 }
 
 impl Store {
-    pub(super) fn new(address: SocketAddr) -> Self {
+    pub(super) fn new(address: SocketAddr, version: i32) -> Self {
         Self {
             address,
             broker: "stub".to_owned(),
@@ -108,7 +123,9 @@ impl Store {
             raw_routes: HashMap::new(),
             clock: None,
             configuration: String::new(),
-            searches_loosely: false,
+            searches_loosely: keeps_old_minimum(version),
+            keeps_old_minimum: keeps_old_minimum(version),
+            retained_since: None,
             topics: BTreeMap::new(),
             groups: Map::new(),
             group_offsets: BTreeMap::new(),
@@ -159,15 +176,6 @@ impl Store {
         logs.for_each(|log| log.records.append(&mut log.undispatched));
     }
 
-    /// Removes the first records of a queue, as retention does.
-    pub fn expire(&mut self, topic: &str, queue: usize, count: usize) {
-        if let Some(log) = self.log_mut(topic, queue) {
-            let count = count.min(log.records.len());
-            log.records.drain(..count);
-            log.first = log.first.saturating_add(i64::try_from(count).unwrap_or(0));
-        }
-    }
-
     /// Route response that this stub would give for its own topic.
     pub fn own_route(&self, topic: &str) -> Option<Value> {
         let known = self.topics.get(topic)?;
@@ -214,11 +222,14 @@ impl Store {
                 answer_to(asked, response::SUCCESS, None)
             }
             request::DELETE_TOPIC_IN_NAMESRV => self.forget(asked),
+            request::GET_EARLIEST_MSG_STORETIME => self.oldest_time(asked),
             request::GET_TOPIC_CONFIG => self.settings(asked),
             request::GET_BROKER_RUNTIME_INFO => {
                 let logs = self.topics.values().flat_map(|topic| &topic.queues);
                 let behind: usize = logs.flat_map(|log| &log.undispatched).map(Bytes::len).sum();
-                let mut table = json!({"dispatchBehindBytes": behind.to_string(), "brokerVersionDesc": "V5_3_3"});
+                let mut table = json!({"dispatchBehindBytes": behind.to_string(), "brokerVersionDesc": "V5_3_3",
+                    "commitLogMinOffset": self.retained_since.map_or("0", |_| "1"),
+                    "earliestMessageTimeStamp": self.retained_since.unwrap_or(-1).to_string()});
                 if let (Some(clock), Some(table)) = (self.clock, table.as_object_mut()) {
                     table.insert("bootTimestamp".to_owned(), json!(clock.to_string()));
                     table.insert("runtime".to_owned(), json!("[ 0 days, 0 hours, 0 minutes, 0 seconds ]"));
@@ -278,8 +289,8 @@ impl Store {
         let mut next = offset;
         let (code, status) = if log.end() == 0 && offset == 0 {
             (response::PULL_NOT_FOUND, "NO_MESSAGE_IN_QUEUE")
-        } else if offset < log.first {
-            next = log.first;
+        } else if offset < log.reported_minimum() {
+            next = log.reported_minimum();
             (response::PULL_OFFSET_MOVED, "OFFSET_TOO_SMALL")
         } else if offset > log.end() {
             next = log.end();
@@ -287,20 +298,24 @@ impl Store {
         } else if offset == log.end() {
             (response::PULL_NOT_FOUND, "OFFSET_OVERFLOW_ONE")
         } else {
-            let skip = usize::try_from(offset.saturating_sub(log.first)).unwrap_or(usize::MAX);
-            for record in log.records.iter().skip(skip).take(wanted) {
+            next = log.end().min(offset.saturating_add(PULL_ENTRIES));
+            for (at, record) in (offset..next).filter_map(|at| Some((at, log.readable(at)?))).take(wanted) {
                 if !body.is_empty() && body.len().saturating_add(record.len()) > PULL_BYTES {
                     break;
                 }
                 body.extend_from_slice(record);
-                next = next.saturating_add(1);
+                next = at.saturating_add(1);
             }
-            (response::SUCCESS, "FOUND")
+            if body.is_empty() {
+                (response::PULL_RETRY_IMMEDIATELY, "MESSAGE_WAS_REMOVING")
+            } else {
+                (response::SUCCESS, "FOUND")
+            }
         };
         let mut fields = Fields::new();
         fields.push("suggestWhichBrokerId", self.suggested);
         fields.push("nextBeginOffset", next);
-        fields.push("minOffset", log.first);
+        fields.push("minOffset", log.reported_minimum());
         fields.push("maxOffset", log.end());
         Frame { fields, body: body.freeze(), ..answer_to(asked, code, Some(status.to_owned())) }
     }
@@ -378,7 +393,7 @@ impl Store {
         let (topic, queue) = named_queue(asked, "topic", "queueId");
         let Some(log) = self.log(topic, queue) else { return missing(asked, topic) };
         let offset = match asked.code {
-            request::GET_MIN_OFFSET => log.first,
+            request::GET_MIN_OFFSET => log.reported_minimum(),
             request::SEARCH_OFFSET_BY_TIMESTAMP => {
                 let timestamp = asked.fields.parse("timestamp").unwrap_or(0);
                 if self.searches_loosely { log.nearest_to(timestamp) } else { log.first_at(timestamp) }

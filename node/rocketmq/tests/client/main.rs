@@ -11,6 +11,7 @@ mod permits;
 mod pins;
 mod pulls;
 mod releases;
+mod retention;
 mod rights;
 mod routes;
 mod sends;

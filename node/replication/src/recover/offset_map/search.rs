@@ -27,14 +27,16 @@ pub(super) struct Search<'a, Q> {
     offset: i64,
     last: LastCopy,
     reads: u32,
+    /// True if the result is only the oldest copy that is left.
+    pub(super) is_unproven: bool,
 }
 
 impl<'a, Q: Queue> Search<'a, Q> {
     pub(super) fn new(queue: &'a Q, own: &'a CopyFinder, offset: i64, last: LastCopy) -> Self {
-        Self { queue, own, offset, last, reads: 0 }
+        Self { queue, own, offset, last, reads: 0, is_unproven: false }
     }
 
-    pub(super) async fn run(mut self, minimum: i64) -> Result<i64, RequestError> {
+    pub(super) async fn run(&mut self, minimum: i64) -> Result<i64, RequestError> {
         // `after` is such a copy, `before` an earlier one. The result is in `low..high`, or it is `after`. No such copy
         // is between `high` and `after`.
         let (mut after, mut before): (LastCopy, Option<LastCopy>) = (self.last, None);
@@ -72,6 +74,7 @@ impl<'a, Q: Queue> Search<'a, Q> {
         }
         if before.is_none() {
             // Retention removed the earlier copies.
+            self.is_unproven = true;
             return Ok(after.target_offset);
         }
         // There are late copies in between, or some copies are missing.
@@ -99,7 +102,7 @@ impl<'a, Q: Queue> Search<'a, Q> {
             if copy.previous_copy_end <= self.offset {
                 return Ok(Some(copy));
             }
-            let previous = Self::new(self.queue, self.own, copy.previous_copy_end.saturating_sub(1), copy.place);
+            let mut previous = Self::new(self.queue, self.own, copy.previous_copy_end.saturating_sub(1), copy.place);
             match previous.run(self.queue.minimum().await?).await {
                 Ok(previous) if (low..copy.place.target_offset).contains(&previous) => {
                     high = previous.saturating_add(1)

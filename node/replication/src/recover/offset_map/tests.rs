@@ -225,3 +225,17 @@ async fn copies_from_before_a_restart_are_passed_unless_the_group_still_needs_th
         assert_eq!(OffsetMap::advance(&[(&places, offset)], &queue, reach).await, Ok(expected));
     }
 }
+
+#[tokio::test]
+async fn expired_copies_and_the_copies_of_expired_originals_are_exact() {
+    let copies = || [None; 10].into_iter().chain((50..1_000).map(Some)).chain([None; 10]);
+    for (minimum, expired) in [(5, 0), (10, 0), (11, 1), (622, 612), (960, 950), (970, 950)] {
+        let (queue, mut places, checkpoint) = target_from(50, copies());
+        let of_originals = places.clone().copies_of_earlier(&queue, &checkpoint, 0, 50 + expired).await.unwrap();
+        assert!(of_originals.eq(10..10 + expired), "{expired}");
+        queue.retain_from(usize::try_from(minimum).unwrap());
+        assert_eq!(places.copied_before(&queue, &checkpoint, minimum).await, Ok(50..50 + expired));
+        places.of(&queue, &checkpoint, 100).await.unwrap();
+        assert_eq!(places.has_found_copy(100), expired <= 50);
+    }
+}

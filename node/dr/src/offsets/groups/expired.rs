@@ -1,0 +1,207 @@
+//! Counts the messages that groups still need, and that retention has deleted at the target.
+//!
+//! The target held a source message as a copy, as its original, or as a twin that a comparison found. A queue is asked
+//! only if a group is before such a message, and the translation of its offset has not shown that it is still there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::link::{CopyDirection, Link};
+use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_core::topic::{QueueId, StartPosition};
+use causeway_replication::overlap::open_partitions;
+use causeway_replication::ports::Queue as _;
+use causeway_replication::recover::expiry::expired_twins;
+use causeway_replication::recover::offset_map::OffsetMap;
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::{TargetQueue, queue_of};
+use causeway_rocketmq::Client;
+use futures::StreamExt as _;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Comparison, Ends, GroupLook, TopicQueue};
+use crate::offsets::translator::OffsetTranslator;
+
+/// Number of source queues that are examined concurrently.
+const CONCURRENCY: usize = 64;
+
+type Part<'a> = (&'a PartitionId, &'a Partition);
+
+/// A source queue, and the offsets of groups in it.
+struct Subject<'a> {
+    stream: &'a Stream,
+    /// Partitions that copy it, and those that copy into it.
+    there: Vec<Part<'a>>,
+    back: Vec<Part<'a>>,
+    offsets: BTreeSet<i64>,
+}
+
+#[derive(Default)]
+struct Deleted {
+    /// Offsets that the source still holds, sorted by their starts. They may overlap.
+    ranges: Vec<Range<i64>>,
+    /// First offsets of the target queues that were asked.
+    minimums: BTreeMap<QueueId, i64>,
+}
+
+/// Sets [`GroupLook::expired`] and [`GroupLook::refilled`], or else [`GroupLook::failure`].
+pub(crate) async fn count_expired(
+    ends: &Ends,
+    (view, link, way): (&State, &Link, CopyDirection<'_>),
+    translator: &OffsetTranslator,
+    comparison: &mut Comparison,
+    deadline: Instant,
+) {
+    let mut subjects = subjects(view, link, way);
+    let groups = BTreeSet::from_iter(comparison.groups.keys().map(|place| ends.source_names.full(&place.group)));
+    for (place, offset) in groups.iter().filter_map(|group| comparison.at_source.get(group)).flatten() {
+        subjects.get_mut(place).into_iter().for_each(|subject| _ = subject.offsets.insert(*offset));
+    }
+    let reads = Vec::from_iter(subjects.iter().map(|(place, subject)| async move {
+        let late = |_| Err(RequestError::new(ErrorCode::TimedOut, "its oldest message was not found in time"));
+        let read = Box::pin(subject.deleted(ends, view, translator, place));
+        (place, (subject, timeout_at(deadline, read).await.unwrap_or_else(late)))
+    }));
+    let mut found = BTreeMap::<&str, Vec<_>>::new();
+    for (place, (subject, deleted)) in futures::stream::iter(reads).buffered(CONCURRENCY).collect::<Vec<_>>().await {
+        let Some(member) = &subject.stream.link else { continue };
+        found.entry(&member.topic).or_default().push((place, deleted));
+    }
+    for (of, look) in &mut comparison.groups {
+        let Some(consumed) = comparison.at_source.get(&ends.source_names.full(&of.group)) else { continue };
+        let mut minimums = BTreeMap::new();
+        for (place, deleted) in found.get(of.topic.as_str()).into_iter().flatten() {
+            let Some(offset) = consumed.get(*place) else { continue };
+            match deleted {
+                Ok(deleted) => {
+                    look.expired = look.expired.saturating_add(count_from(&deleted.ranges, *offset));
+                    minimums.extend(&deleted.minimums);
+                }
+                Err(RequestError { why, .. }) => {
+                    look.failure.get_or_insert_with(|| format!("{} {}: {why}", place.topic, place.queue));
+                }
+            }
+        }
+        count_repeated(view, look, &minimums);
+    }
+}
+
+/// Deleted messages cannot be consumed again. Refilled ones can, because they follow newer ones.
+fn count_repeated(view: &State, look: &mut GroupLook, minimums: &BTreeMap<&QueueId, &i64>) {
+    for standing in &mut look.standings {
+        if let Some((minimum, found)) = minimums.get(&standing.place.queue).zip(standing.found) {
+            standing.reached -= standing.reached.min(**minimum).saturating_sub(found).max(0);
+        }
+        let refilled = standing.consumed.iter().filter_map(|(id, offset)| {
+            let overlap = view.partitions.get(id)?.overlap().filter(|overlap| standing.wanted < overlap.target_end)?;
+            Some(overlap.lacking_from(0).saturating_sub(overlap.lacking_from(*offset)))
+        });
+        look.refilled = refilled.fold(look.refilled, u64::saturating_add);
+    }
+}
+
+/// Number of offsets from this one on that are in any of the sorted ranges.
+fn count_from(ranges: &[Range<i64>], mut next: i64) -> u64 {
+    let lengths = ranges.iter().map(|range| {
+        let start = range.start.max(next);
+        next = next.max(range.end);
+        u64::try_from(range.end.saturating_sub(start)).unwrap_or(0)
+    });
+    lengths.sum()
+}
+
+fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -> BTreeMap<TopicQueue, Subject<'a>> {
+    let mut subjects = BTreeMap::new();
+    for stream in view.selected_streams_from(link, from) {
+        let place = |queue| TopicQueue { topic: stream.spec.source.topic.clone(), queue };
+        for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| !partition.has_unknown_lag()) {
+            let new = || Subject { stream, there: Vec::new(), back: Vec::new(), offsets: BTreeSet::new() };
+            subjects.entry(place(partition.source(id).queue_id())).or_insert_with(new).there.push((id, partition));
+        }
+        for (id, partition) in view.opposite_of(stream).into_iter().flat_map(|back| open_partitions(view, back)) {
+            subjects.entry(place(partition.target.clone())).and_modify(|subject| subject.back.push((id, partition)));
+        }
+    }
+    subjects
+}
+
+fn open(client: &Client, topic: &str, queue: &QueueId) -> TargetQueue {
+    TargetQueue { client: client.clone().urgent(), queue: queue_of(topic, queue) }
+}
+
+impl Deleted {
+    async fn minimum(&mut self, ends: &Ends, topic: &str, queue: &QueueId) -> Result<i64, RequestError> {
+        if let Some(known) = self.minimums.get(queue) {
+            return Ok(*known);
+        }
+        let minimum = open(&ends.target, topic, queue).minimum().await?;
+        self.minimums.insert(queue.clone(), minimum);
+        Ok(minimum)
+    }
+}
+
+impl Subject<'_> {
+    async fn deleted(
+        &self,
+        ends: &Ends,
+        view: &State,
+        translator: &OffsetTranslator,
+        place: &TopicQueue,
+    ) -> Result<Deleted, RequestError> {
+        let (mut deleted, mut ranges) = (Deleted::default(), Vec::new());
+        let Some(&slowest) = self.offsets.first() else { return Ok(deleted) };
+        let (topic, cluster) = (&self.stream.spec.target.topic, view.cluster.unwrap_or_default());
+        let source = open(&ends.source, &place.topic, &place.queue);
+        let mut start = None;
+        for &(id, partition) in &self.there {
+            let Some(checkpoint) = &partition.checkpoint else { continue };
+            if checkpoint.last_copy.is_some_and(|last| slowest <= last.source_offset)
+                && !translator.has_found_copy(id, slowest)
+            {
+                let minimum = deleted.minimum(ends, topic, &partition.target).await?;
+                let (map, target) =
+                    (OffsetMap::of_link(cluster, id, partition), open(&ends.target, topic, &partition.target));
+                ranges.push(map.copied_before(&target, checkpoint, minimum).await?);
+            }
+            let Some(overlap) = partition.overlap().filter(|overlap| slowest < overlap.compared.end) else { continue };
+            let queues = BTreeSet::from_iter(overlap.spans.iter().map(|span| &span.queue).chain([&partition.target]));
+            for queue in queues {
+                ranges.extend(expired_twins(partition, queue, deleted.minimum(ends, topic, queue).await?));
+            }
+            start = Some(partition.start).filter(|_| overlap.compared.start > 0);
+        }
+        for &(id, partition) in &self.back {
+            let Some(checkpoint) = &partition.checkpoint else { continue };
+            if checkpoint.last_copy.is_some_and(|last| slowest <= last.target_offset) {
+                let minimum = deleted.minimum(ends, topic, &partition.source(id).queue_id()).await?;
+                let mut map = OffsetMap::of_link(cluster, id, partition);
+                ranges.push(map.copies_of_earlier(&source, checkpoint, slowest, minimum).await?);
+            }
+        }
+        ranges.retain(|range| range.start.max(slowest) < range.end);
+        if !ranges.is_empty() {
+            let first = match start {
+                // A comparison also leaves out messages that the target never held.
+                Some(StartPosition::Timestamp(time)) => source.client.offset_at(&source.queue, time).await?,
+                _ => source.minimum().await?,
+            };
+            deleted.ranges.extend(ranges.into_iter().map(|range| range.start.max(first)..range.end));
+            deleted.ranges.sort_by_key(|range| range.start);
+        }
+        Ok(deleted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_in_several_ranges_counts_once() {
+        let ranges = [0..10, 2..5, 8..12, 20..25];
+        assert_eq!([0, 9, 15, 25].map(|offset| count_from(&ranges, offset)), [17, 8, 5, 0]);
+    }
+}

@@ -1,0 +1,43 @@
+//! Tells from which offset on the consumer groups of an instance still need the messages of a queue.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use causeway_core::link::{CopyDirection, GroupTopic, Link};
+use causeway_core::state::State;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::group_names::is_of_application;
+
+use crate::offsets::groups::{Ends, TopicQueue, offsets};
+use crate::offsets::stream_groups::StreamGroups;
+
+/// Committed offsets by queue and group. Names of groups have no namespace.
+pub(crate) type Needs = BTreeMap<TopicQueue, BTreeMap<String, i64>>;
+
+/// Offsets of applications at the first instance, without those that deleted groups have left behind.
+///
+/// # Errors
+/// [`RequestError`] unless each of these brokers returns its offsets.
+pub(crate) async fn needs(
+    ends: &Ends,
+    (view, link, (at, _)): (&State, &Link, CopyDirection<'_>),
+    brokers: &BTreeSet<String>,
+) -> Result<Needs, RequestError> {
+    let (mut groups, mut missing) = offsets(&ends.source, at, brokers).await?;
+    if let Some((_, failure)) = missing.pop_first() {
+        return Err(failure);
+    }
+    let listed = futures::future::try_join_all(ends.source_brokers.iter().map(|broker| ends.source.groups(broker)));
+    if let Ok(listed) = listed.await {
+        groups.retain(|full, _| listed.iter().any(|existing| existing.contains_key(full)));
+    }
+    let of_streams = StreamGroups::default().left_out(ends, view, link, at).await;
+    let mut needs = Needs::new();
+    for (group, offsets) in ends.source_names.of_groups(groups) {
+        if is_of_application(&group) && !of_streams.iter().any(|GroupTopic { group: other, .. }| *other == group) {
+            for (place, offset) in offsets {
+                needs.entry(place).or_default().insert(group.clone(), offset);
+            }
+        }
+    }
+    Ok(needs)
+}

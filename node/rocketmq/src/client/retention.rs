@@ -1,0 +1,178 @@
+//! Finds the first message that retention has left in a queue (GET_EARLIEST_MSG_STORETIME).
+//!
+//! A broker deletes a file of its commit log, and corrects the minimum of each queue afterwards. Before 5.0 it does not
+//! if the queue has no message left (`ConsumeQueue.correctMinOffset`). The old minimum then stays until the next
+//! deletion, also when new messages arrive.
+//!
+//! Retention removes only the beginning of a queue, and only at a broker that has deleted a file. Any other missing
+//! message is damage, and callers see it as before.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::Value;
+
+use super::pull::Pull;
+use super::{Client, queue_fields};
+use crate::error::Error;
+use crate::release::Release;
+use crate::route::Queue;
+use crate::shared_request::SharedRequest;
+use crate::wire::code::request;
+use crate::wire::frame::Frame;
+use crate::wire::pull_reason::PullReason;
+
+/// First release that corrects the minimum of a queue without messages.
+const CORRECTS_MINIMUM: Release = Release::new(5, 0, 0);
+
+/// Beginning of a commit log, as far as its broker tells it.
+#[derive(Clone, Copy)]
+struct LogStart {
+    position: Option<i64>,
+    stored_at: Option<i64>,
+}
+
+/// Deletions of one broker.
+#[derive(Default)]
+pub(super) struct Deletions {
+    requests: SharedRequest<Result<LogStart, Error>>,
+    are_possible: AtomicBool,
+}
+
+/// True if a broker with this version in its responses may report a minimum that retention passed long ago.
+pub(crate) fn keeps_old_minimum(version: i32) -> bool {
+    Release::from_ordinal(version).is_some_and(|release| release < CORRECTS_MINIMUM)
+}
+
+/// The answer to a pull inside a queue that lacks the requested message.
+#[derive(Clone, Copy)]
+struct Absent {
+    /// Offset of a later message, or the end of the queue.
+    before: i64,
+    /// False if the index has no entry either, as for a moment after a message is stored.
+    is_indexed: bool,
+}
+
+impl Absent {
+    fn at(offset: i64, pulled: &Pull) -> Option<Self> {
+        let (before, is_indexed) = match pulled {
+            Pull::Found { records, from_slave: false, .. } => (records.first()?.queue_offset, true),
+            Pull::RetryNow { reason: PullReason::MessageWasRemoving, maximum_offset, .. } => (*maximum_offset, true),
+            Pull::AtTail { reason: PullReason::OffsetFoundNull, maximum_offset, from_slave: false, .. } => {
+                (*maximum_offset, false)
+            }
+            // The broker has corrected its minimum meanwhile.
+            Pull::OffsetMoved { reason: PullReason::OffsetTooSmall, minimum_offset, .. } => (*minimum_offset, true),
+            _ => return None,
+        };
+        (offset < before && before <= pulled.bounds().1).then_some(Self { before, is_indexed })
+    }
+}
+
+impl Client {
+    /// Store time of a broker's oldest message, in ms since 1970. `None` unless it tells that it has deleted files.
+    pub async fn retained_since(&self, broker: &str) -> Result<Option<i64>, Error> {
+        let start = self.log_start(broker).await?;
+        Ok(start.stored_at.filter(|time| *time > 0 && start.position > Some(0)))
+    }
+
+    async fn log_start(&self, broker: &str) -> Result<LogStart, Error> {
+        let fetch = || async {
+            let body = self.runtime_table(broker, self.inner.settings.request_timeout).await?;
+            let number = |name| body.as_ref()?.get("table")?.get(name).and_then(Value::as_str)?.parse().ok();
+            Ok(LogStart { position: number("commitLogMinOffset"), stored_at: number("earliestMessageTimeStamp") })
+        };
+        self.inner.deletions.of(broker).requests.get(fetch).await
+    }
+
+    /// False if a broker tells that it has all files of its commit log.
+    async fn may_have_deleted(&self, broker: &str) -> Result<bool, Error> {
+        let known = self.inner.deletions.of(broker);
+        if !known.are_possible.load(Ordering::Relaxed) && self.log_start(broker).await?.position != Some(0) {
+            known.are_possible.store(true, Ordering::Relaxed);
+        }
+        Ok(known.are_possible.load(Ordering::Relaxed))
+    }
+
+    /// Corrects the minimum in a response, if its broker needs that.
+    pub(super) async fn true_minimum(&self, queue: &Queue, reported: i64, answer: &Frame) -> Result<i64, Error> {
+        if keeps_old_minimum(answer.version) {
+            Box::pin(self.checked_minimum(queue, reported)).await
+        } else {
+            Ok(reported)
+        }
+    }
+
+    /// Reads no message if the minimum is right.
+    async fn checked_minimum(&self, queue: &Queue, reported: i64) -> Result<i64, Error> {
+        let asked = self.ask_master_named(&queue.broker, request::GET_EARLIEST_MSG_STORETIME, queue_fields(queue));
+        let oldest: Option<i64> = match asked.await {
+            Err(Error::Refused { .. }) => None,
+            answered => answered?.1.fields.parse("timestamp").ok(),
+        };
+        if oldest > Some(0) {
+            return Ok(reported);
+        }
+        match self.first_retained(queue, reported, None).await {
+            Err(Error::Refused { .. }) if oldest.is_some() => {
+                let end = self.offset_by_name(queue, request::GET_MAX_OFFSET).await?;
+                self.first_by_time(queue, reported..end).await
+            }
+            Err(Error::Refused { .. }) => Ok(reported),
+            found => found,
+        }
+    }
+
+    /// For a queue that lacks its first message and may not be read, such as dead letters before 4.9. A search by time
+    /// ignores expired messages, and returns an offset before them if there are no others.
+    async fn first_by_time(&self, queue: &Queue, Range { start, end }: Range<i64>) -> Result<i64, Error> {
+        if start >= end || !self.may_have_deleted(&queue.broker).await? {
+            return Ok(start);
+        }
+        let has_newest = self.offset_near(queue, i64::MAX).await? >= end.saturating_sub(1);
+        Ok(if has_newest { self.offset_near(queue, 0).await?.clamp(start.saturating_add(1), end) } else { end })
+    }
+
+    /// Gives a pull of an expired message the answer of a broker that knows its minimum.
+    pub(super) async fn with_true_minimum(&self, queue: &Queue, offset: i64, pulled: Pull) -> Result<Pull, Error> {
+        let (reported, maximum) = pulled.bounds();
+        let Some(absent) = Absent::at(offset, &pulled).filter(|_| reported <= offset) else { return Ok(pulled) };
+        // Boxed, because every read contains this future.
+        let first = Box::pin(self.first_retained(queue, reported, Some((offset, absent)))).await?;
+        if first <= offset {
+            return Ok(pulled);
+        }
+        Ok(Pull::OffsetMoved {
+            reason: PullReason::OffsetTooSmall,
+            next_offset: first,
+            minimum_offset: first,
+            maximum_offset: maximum.max(first),
+            from_slave: false,
+        })
+    }
+
+    /// Bisects, because a broker looks at only 800 entries for a pull. Usually it takes two pulls.
+    async fn first_retained(&self, queue: &Queue, reported: i64, known: Option<(i64, Absent)>) -> Result<i64, Error> {
+        let Some(mut last) = self.absent(queue, reported, known).await? else { return Ok(reported) };
+        let (mut low, mut high) = (reported.saturating_add(1), last.before);
+        let mut probe = high.saturating_sub(1);
+        while low < high {
+            match self.absent(queue, probe, known).await? {
+                Some(absent) => (low, high, last) = (probe.saturating_add(1), high.min(absent.before), absent),
+                None => high = probe,
+            }
+            probe = low.midpoint(high);
+        }
+        Ok(if last.is_indexed && self.may_have_deleted(&queue.broker).await? { low } else { reported })
+    }
+
+    async fn absent(&self, queue: &Queue, offset: i64, known: Option<(i64, Absent)>) -> Result<Option<Absent>, Error> {
+        if let Some((_, absent)) = known.filter(|(at, _)| *at == offset) {
+            return Ok(Some(absent));
+        }
+        match self.pull_one(queue, offset).await {
+            Err(Error::Malformed { .. }) => Ok(None),
+            pulled => Ok(Absent::at(offset, &pulled?)),
+        }
+    }
+}
