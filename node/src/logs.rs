@@ -82,6 +82,21 @@ const FORMER_MODULES: &[(&str, &str)] = &[
     ("causeway_admin::links::settings_sync", "causeway_dr::settings_sync"),
     ("causeway_runtime::links::stage_timer", "causeway_dr::sites::stage_timer"),
     ("causeway_runtime::links", "causeway_dr::links"),
+    ("causeway_dr::links::delayed::deliver", "causeway_dr::moves::deliver"),
+    ("causeway_dr::links::topics", "causeway_dr::topics"),
+    ("causeway_dr::links::topic_sync", "causeway_dr::topics::sync"),
+    ("causeway_dr::links::refill", "causeway_dr::topics::refill"),
+    ("causeway_dr::links::drift", "causeway_dr::settings"),
+    ("causeway_dr::links::delayed", "causeway_dr::delayed"),
+    ("causeway_dr::links::recalls", "causeway_dr::delayed::recalls"),
+    ("causeway_dr::links::switchover_driver", "causeway_dr::moves::driver"),
+    ("causeway_dr::links::opening", "causeway_dr::moves::opening"),
+    ("causeway_dr::links::offset_sync", "causeway_dr::offsets::sync"),
+    ("causeway_dr::links::drills", "causeway_dr::offsets::drills"),
+    ("causeway_dr::links::failure_log", "causeway_dr::offsets::failure_log"),
+    ("causeway_dr::links::group_creation", "causeway_dr::offsets::group_creation"),
+    ("causeway_dr::links::pops", "causeway_dr::offsets::pops"),
+    ("causeway_dr::plan", "causeway_dr::moves::plan"),
     ("causeway_proxy", "causeway_rocketmq_grpc"),
 ];
 
@@ -173,12 +188,13 @@ fn parse_filter(text: &str) -> Result<Targets, String> {
 /// Replaces former module names, so that old filters continue to work.
 fn renamed(text: &str) -> String {
     let current = |directive: &str| {
-        let directive = directive.trim();
-        let moved = FORMER_MODULES.iter().find_map(|(former, current)| {
-            let rest = directive.strip_prefix(former).filter(|rest| rest.starts_with(['=', ':']))?;
-            Some(format!("{current}{rest}"))
+        // A module can have moved twice.
+        let moved = FORMER_MODULES.iter().fold(directive.trim().to_owned(), |directive, (former, current)| {
+            let rest = directive.strip_prefix(former).filter(|rest| rest.starts_with(['=', ':']));
+            rest.map_or_else(|| directive.clone(), |rest| format!("{current}{rest}"))
         });
-        moved.unwrap_or_else(|| directive.to_owned())
+        // This one had nearly all of its crate in it.
+        moved.replace("causeway_dr::links=", "causeway_dr=")
     };
     text.split(',').map(current).collect::<Vec<_>>().join(",")
 }

@@ -138,6 +138,13 @@ impl Estate {
     }
 }
 
+/// Sets the offset of a topic's group in its first queue.
+pub fn commit(broker: &str, number: u64, offset: u64) {
+    let mut fields = queue_fields(number, 0);
+    fields["commitOffset"] = offset.to_string().into();
+    call(&mut connect(broker), request::UPDATE_CONSUMER_OFFSET, &fields, None).unwrap();
+}
+
 /// Creates topics in one request.
 pub fn create_topics(broker: &str, names: impl IntoIterator<Item = String>, queues: u64) {
     let settings = |name| json!({ "topicName": name, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6 });

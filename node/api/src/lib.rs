@@ -31,6 +31,7 @@ pub mod event_stream;
 pub mod expected;
 pub mod failover_rule;
 pub mod failure;
+pub mod finding;
 pub mod instance;
 pub mod instance_kind;
 pub mod json_text;

@@ -6,6 +6,8 @@ use causeway_core::name::Name;
 use causeway_core::operation::{Operation, OperationKind, OperationStep, StopCause, Unfinished, Unopened};
 use serde::{Deserialize, Serialize};
 
+use crate::finding::{FindingView, MoveLoss, MoveVerdict};
+
 /// A switchover or failover that is under way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -142,6 +144,12 @@ pub struct SwitchoverQuery {
     /// If it is left out: 120, plus twice `route_seconds`, plus 1 for every 5 topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_seconds: Option<u32>,
+    /// Start despite findings that need force.
+    #[serde(default)]
+    pub force: bool,
+    /// Number of messages that consumer groups may skip.
+    #[serde(default)]
+    pub accept_skipped: u64,
     /// Users of the instance that producers leave, separated by commas: its access control keeps them from sending to
     /// topics of the link until producers are to come back.
     #[serde(default)]
@@ -169,7 +177,16 @@ pub struct FailoverQuery {
 pub struct MovePlan {
     /// True, because nothing was moved.
     pub dry_run: bool,
-    /// One sentence for each effect, for people.
+    /// The answer that the same request would get without `dry_run`.
+    #[serde(default)]
+    pub verdict: MoveVerdict,
+    /// One finding for each cause, worst first.
+    #[serde(default)]
+    pub findings: Vec<FindingView>,
+    /// Cost in messages.
+    #[serde(default)]
+    pub loss: MoveLoss,
+    /// Sentences for people: the verdict, each finding and each effect.
     pub effects: Vec<String>,
     /// Time for which the move would wait for producers with old routes, in seconds.
     pub route_seconds: u32,

@@ -4,6 +4,8 @@ use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
 use serde::{Deserialize, Serialize};
 
+use crate::finding::{FindingView, MoveLoss};
+
 /// Failover readiness of a link, as `GET /v1/links/NAME/readiness` shows it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -27,6 +29,12 @@ pub struct Readiness {
     pub rto_seconds: Option<f64>,
     /// Result of each check.
     pub checks: Vec<Check>,
+    /// One finding for each cause, worst first.
+    #[serde(default)]
+    pub findings: Vec<FindingView>,
+    /// Cost in messages.
+    #[serde(default)]
+    pub loss: MoveLoss,
     /// What no check covers.
     #[serde(default)]
     pub uncovered: Vec<String>,
@@ -58,4 +66,10 @@ pub struct Check {
     pub message: String,
     /// Next step; none if it is ready.
     pub advice: Option<String>,
+    /// Kind of its worst finding; none if it has no finding.
+    #[serde(default)]
+    pub kind: Option<String>,
+    /// Kind of the finding of another check that kept this one from being made.
+    #[serde(default)]
+    pub cause: Option<String>,
 }

@@ -8,6 +8,7 @@ use causeway_core::operation::OperationKind;
 use causeway_core::site::{MoveState, Side, SiteSpec, SiteSpecExtensions};
 use serde::{Deserialize, Serialize};
 
+use crate::finding::{FindingView, MoveLoss};
 use crate::operation::OperationView;
 use crate::readiness::{Readiness, Verdict};
 
@@ -164,7 +165,10 @@ pub struct MoveSiteQuery {
     /// Of a failover: time for which it waits for the links of a stage, in seconds, 1 to 3,600.
     #[serde(default = "usual_stage_seconds")]
     pub stage_seconds: u32,
-    /// Of a failover: also where an instance that is left still answers.
+    /// Of a switchover: number of messages that consumer groups may skip.
+    #[serde(default)]
+    pub accept_skipped: u64,
+    /// Start despite findings that need force, such as a lost instance that still answers.
     #[serde(default)]
     pub force: bool,
 }
@@ -180,7 +184,9 @@ fn usual_stage_seconds() -> u32 {
 pub struct RetrySiteQuery {
     /// Links, separated by commas; all blocked ones when left out.
     pub links: String,
-    /// Of a failover: also where an instance that is left still answers.
+    /// Of a switchover: number of messages that consumer groups may skip.
+    pub accept_skipped: u64,
+    /// Start despite findings that need force, such as a lost instance that still answers.
     pub force: bool,
     /// Check everything and answer what would be done, but do nothing.
     pub dry_run: bool,
@@ -217,7 +223,10 @@ pub struct SitePlan {
     pub deadline_seconds: Option<u32>,
     /// Of a failover: time for which it waits for the links of a stage, in seconds.
     pub stage_seconds: u32,
-    /// Of a failover: also where an instance that is left still answers.
+    /// Of a switchover: number of messages that consumer groups may skip.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_skipped: Option<u64>,
+    /// Start despite findings that need force, such as a lost instance that still answers.
     pub force: bool,
     /// Links that are left out.
     pub skip: BTreeSet<Name>,
@@ -270,7 +279,13 @@ pub struct LinkPreview {
     pub topics: usize,
     /// `moved`, `already_there`, `skipped` or `blocked`.
     pub state: MoveState,
-    /// Reason why it is blocked, or the first topic that would delay it.
+    /// One finding for each cause, worst first.
+    #[serde(default)]
+    pub findings: Vec<FindingView>,
+    /// Cost in messages.
+    #[serde(default)]
+    pub loss: MoveLoss,
+    /// Reason why it is blocked, or would be opened only in part.
     pub why: Option<String>,
     /// Age of the oldest message that would be missing, in seconds; none where that is not known.
     pub lost_seconds: Option<u64>,

@@ -74,6 +74,8 @@ pub struct Asker<'a> {
     pub view: &'a State,
     /// False if the user must not learn of buses, producers, and groups outside the link.
     pub sees_everything: bool,
+    /// False if the user must not learn the names of the brokers' users.
+    pub sees_users: bool,
     /// Lists of clients from before this time are made anew.
     pub since: Instant,
 }
@@ -81,7 +83,7 @@ pub struct Asker<'a> {
 impl<'a> Asker<'a> {
     #[must_use]
     pub fn now(whole: &'a State, view: &'a State, sees_everything: bool) -> Self {
-        Self { whole, view, sees_everything, since: Instant::now() }
+        Self { whole, view, sees_everything, sees_users: sees_everything, since: Instant::now() }
     }
 }
 

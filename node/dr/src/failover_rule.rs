@@ -12,6 +12,7 @@ use std::time::Duration;
 use causeway_core::ids::LinkId;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
+use causeway_core::operation::OperationKind;
 use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_runtime::status::node::Observation;
@@ -21,10 +22,12 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use self::evidence::Evidence;
-use crate::context::{Committer, Context};
+use crate::context::{Asker, Committer, Context};
+use crate::judge::{Consent, Judgement, Question, judge, text};
 use crate::links::liveness::{answering_brokers, is_silence};
-use crate::plan::failover::Findings;
-use crate::readiness::objective::Loss;
+use crate::loss::Loss;
+use crate::moves::plan::{Move, failover};
+use crate::observe::Facts;
 use crate::summary::surveys;
 
 /// Interval between requests to an instance, and between evaluations.
@@ -116,8 +119,7 @@ impl Watch {
         for link in ruled(view) {
             let key = (link.id, link.primary.clone());
             let own = streams.get(&link.spec.name).map_or(&[][..], Vec::as_slice);
-            let rpo = Loss::of(link, own, clock::now()).rpo_seconds.map(|seconds| seconds.max(0.0));
-            if let Some(to) = rpo.and_then(|rpo| now.checked_sub(Duration::try_from_secs_f64(rpo).ok()?)) {
+            if let Some(to) = Loss::of(link, own, clock::now()).rpo().and_then(|rpo| now.checked_sub(rpo)) {
                 self.copied_to.insert(key.clone(), to);
             }
             let Some((silent_since, _)) = self.silences.get(&link.primary).copied().flatten() else {
@@ -130,7 +132,8 @@ impl Watch {
                 loss: copied_to.map(|to| silent_since.duration_since(*to)),
                 standstill: copied_to.map(|to| now.duration_since(*to)).unwrap_or_default(),
             };
-            match evidence.obstacle(view, link) {
+            let known = judge(Facts::in_memory(context, Asker::now(view, view, false), link));
+            match objection(&known).or_else(|| evidence.obstacle(view, link)) {
                 None if context.acts() => due.push(link.clone()),
                 obstacle => note_obstacle(context, link.id, obstacle),
             }
@@ -149,6 +152,12 @@ fn note_obstacle(context: &Context, link: LinkId, obstacle: Option<String>) {
     }
 }
 
+/// The judge's first reason against a failover by the rule. Every user of the link may read it.
+fn objection(judgement: &Judgement<'_>) -> Option<String> {
+    let first = judgement.objections(Question::Rule, Consent::default()).next()?;
+    Some(text::of(first, &judgement.facts, Question::Rule).0)
+}
+
 /// Asks both instances once more, and starts the failover.
 async fn fail_over(
     context: &Context,
@@ -157,17 +166,13 @@ async fn fail_over(
     view: &State,
     link: &Link,
 ) -> Result<(), String> {
-    let findings = Findings::of(context, view, link).await.map_err(|error| error.to_string())?;
-    if let Some(objection) = findings.objection(link) {
-        return Err(objection);
-    }
-    if let Some(broker) = findings.silent_at_standby.first() {
-        return Err(format!("broker {broker} of {} does not answer", link.standby()));
-    }
+    let found =
+        Move::of(context, Asker::now(view, view, false), link, OperationKind::Failover, Consent::default()).await;
+    objection(&found.judgement).map_or(Ok(()), Err)?;
     let _turn = turn.lock().await;
     if context.cluster.view().link_by_id(link.id).is_none_or(|now| now.version != link.version) {
         return Err("the link has just been changed".to_owned());
     }
     tracing::warn!(link = %link.spec.name, lost = %link.primary, "a link fails over by its rule");
-    findings.commit(committer, view, link).await.map_err(|error| error.to_string())
+    failover::begin(&found, committer).await.map_err(|error| error.to_string())
 }

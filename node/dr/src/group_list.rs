@@ -1,21 +1,24 @@
-//! Lists the consumer groups of a link, with the messages that each would consume again after a move.
+//! Lists the consumer groups of a link, with the messages that each would consume again or skip after a move.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_api::link::{GroupList, GroupView};
 use causeway_core::error_code::ErrorCode;
-use causeway_core::link::{CopyDirection, GroupTopic, Link};
+use causeway_core::link::{CopyDirection, Direction, GroupTopic, Link};
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::request_error::RequestError;
+use causeway_runtime::connections::Purpose;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
+use crate::links::liveness::in_time;
 use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
 use crate::offsets::pops::Pops;
+use crate::offsets::skips::{Counter, Skips, SkipsByGroup, StandbyOffsets};
 use crate::offsets::stream_groups::StreamGroups;
 use crate::offsets::sync::keeps_groups;
 use crate::offsets::translator::OffsetTranslator;
@@ -36,14 +39,46 @@ struct GroupFacts {
     left_out: BTreeSet<String>,
 }
 
+/// The groups of a link, and the cost of a move for them.
+#[derive(Debug)]
+pub struct Groups {
+    pub list: GroupList,
+    /// Includes groups that the link does not select.
+    pub skips: Result<SkipsByGroup, RequestError>,
+    /// Reason why a group may skip more: some of its offsets could not be translated.
+    pub untranslated: Option<RequestError>,
+}
+
 /// All groups whose offsets are synced by a link. If brokers or an instance do not answer, the committed record of the
 /// written offsets has to do for their queues.
-pub async fn groups(context: &Context, view: &State, link: &Link) -> Result<GroupList, RequestError> {
+pub async fn groups(context: &Context, link: &Link) -> Result<GroupList, RequestError> {
     expect_kept(link)?;
+    Ok(compare(context, link).await?.list)
+}
+
+/// Like [`groups`], also for a link that syncs no offsets now.
+pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, RequestError> {
+    let standby = in_time(Instant::now() + REQUEST_TIMEOUT / 2, async {
+        let client = context.instances.connect(link.standby(), Purpose::Lookup).await?;
+        StandbyOffsets::read(&client, &context.cluster.view(), link).await
+    });
+    // The checkpoints must not be older than those offsets either.
+    let (standby, view) = (standby.await, &*context.cluster.view());
+    let (mut skips, mut untranslated) = (Ok(SkipsByGroup::new()), None);
     let ways = link.copy_directions();
     let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
     let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
     for (way, compared) in ways.into_iter().zip(compared) {
+        if *way.0 == link.primary && link.spec.direction == Direction::OneWay {
+            skips = match (&compared, &standby) {
+                (Err(failure), _) | (_, Err(failure)) => Err(failure.clone()),
+                (Ok((ends, comparison)), Ok(standby)) => {
+                    untranslated = comparison.groups.values().find_map(|look| look.failure.clone());
+                    let counter = Counter { ends, view, link, standby, comparison };
+                    in_time(Instant::now() + REQUEST_TIMEOUT, counter.count()).await
+                }
+            };
+        }
         // In a two-way link, offsets of a group are synced to the instance where it is not consumed.
         let is_synced = |place: &GroupTopic| {
             let home = link.homes.get(place).unwrap_or(&link.primary);
@@ -83,8 +118,14 @@ pub async fn groups(context: &Context, view: &State, link: &Link) -> Result<Grou
     missing.sort();
     missing.dedup();
     let remarks = context.links.group_remarks(link.id);
-    let items = groups.into_iter().map(|(name, known)| shown(link, name, known, (&remarks, &missing))).collect();
-    Ok(GroupList { items, next: None, missing })
+    let items = groups.into_iter().map(|(name, known)| {
+        let is_counted =
+            link.spec.direction == Direction::OneWay && known.looks.iter().all(|look| look.failure.is_none());
+        let skipped = skips.as_ref().ok().map(|skips| skips.get(&name).map_or(0, Skips::total));
+        GroupView { skipped_messages: skipped.filter(|_| is_counted), ..shown(link, name, known, (&remarks, &missing)) }
+    });
+    let list = GroupList { items: items.collect(), next: None, missing };
+    Ok(Groups { list, skips, untranslated: untranslated.map(|why| RequestError::new(ErrorCode::GroupNotSynced, why)) })
 }
 
 /// Number of messages that a group has passed at the target and not at the source.
@@ -196,6 +237,7 @@ fn shown(
         home,
         queues: standings().count().saturating_add(recorded),
         repeated_messages: if recorded > 0 || failure().is_some() { None } else { repeated.chain([Some(ahead)]).sum() },
+        skipped_messages: None,
         why: remark.or_else(failure).or_else(unknown).or(of_stream),
         held_back: remarks.held_back.get(&name).cloned(),
         name,

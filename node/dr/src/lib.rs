@@ -2,10 +2,12 @@
 //!
 //! Each module uses only those above it in this list:
 //!
-//! 1. [`links`]: background work at the instances, and the steps of a switchover or failover
-//! 2. [`context`]; [`summary`], [`group_list`] and [`clients`], which describe a link
-//! 3. [`readiness`], and the [`plan`] of a move
-//! 4. [`sites`], [`failover_rule`], [`settings_sync`], [`monitor`], [`migration`]
+//! 1. [`links`]: parts that all others share
+//! 2. [`topics`], [`offsets`], [`settings`] and [`delayed`]: background work that keeps the standby ready
+//! 3. [`context`]; [`loss`], [`summary`], [`group_list`] and [`clients`], which describe a link
+//! 4. [`observe`] reads facts, and the [`judge`] turns them into findings and verdicts
+//! 5. [`readiness`], [`moves`], [`sites`], [`failover_rule`], [`monitor`] and [`migration`] ask the judge;
+//!    [`settings_sync`] aligns settings
 //!
 //! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
 
@@ -14,13 +16,14 @@ pub mod context;
 pub mod delayed;
 pub mod failover_rule;
 pub mod group_list;
+pub mod judge;
 pub mod links;
+pub mod loss;
 pub mod migration;
 pub mod monitor;
 pub mod moves;
 pub mod observe;
 pub mod offsets;
-pub mod plan;
 pub mod readiness;
 pub mod settings;
 pub mod settings_sync;

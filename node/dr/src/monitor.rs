@@ -19,7 +19,10 @@ use tokio::time::MissedTickBehavior;
 
 use self::results::{LinkMonitor, Measurement};
 use crate::context::{Asker, Context};
-use crate::readiness::{Assessment, assess};
+use crate::judge::judge;
+use crate::observe::Facts;
+use crate::offsets::sync::keeps_groups;
+use crate::readiness;
 
 /// At most one check starts in this time.
 const TICK: Duration = Duration::from_secs(1);
@@ -62,6 +65,8 @@ async fn measure(context: &Context, view: Arc<State>, link: Link) -> (LinkId, Me
     let began = Instant::now();
     let asker = Asker::now(&view, &view, true);
     let asker = Asker { since: asker.since.checked_sub(CLIENTS_AGE).unwrap_or(asker.since), ..asker };
-    let Assessment { readiness, groups, .. } = assess(context, asker, &link).await;
+    let judgement = judge(Facts::of(context, asker, &link).await);
+    let groups = judgement.facts.instances.groups.known().filter(|_| keeps_groups(&link));
+    let (readiness, groups) = (readiness::shown(&judgement), groups.map(|groups| groups.list.clone()));
     (link.id, Measurement { version: link.version, began, took: began.elapsed(), readiness, groups })
 }

@@ -1,4 +1,4 @@
-//! Switchovers and failovers.
+//! Switchovers and failovers. Each begins with its [`plan`].
 //!
 //! The [`driver`] carries out their steps: `opening` and closing topics, [`draining`], and `deliver` for delayed
 //! messages. A switchover has a [`deadline`], and `unopened` opens the brokers that an operation had to leave.
@@ -8,4 +8,5 @@ mod deliver;
 pub mod draining;
 pub mod driver;
 mod opening;
+pub mod plan;
 mod unopened;

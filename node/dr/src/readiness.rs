@@ -1,435 +1,151 @@
-//! Checks whether the standby could take over now, the expected data loss, and the duration.
-//!
-//! Each check is a pure function of its input. Only [`assess`] queries instances.
-
-pub(crate) mod applications;
-pub mod buses;
-mod content;
-mod instances;
-pub mod majority;
-pub mod objective;
-pub mod other_links;
-pub(crate) mod rule;
+//! Shows the judge's answer to the question of readiness as one check for each subject.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use causeway_api::link::{GroupList, GroupView};
+use causeway_api::finding::FindingView;
 use causeway_api::readiness::{Check, Readiness, Verdict};
-use causeway_core::audit::Trail;
-use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::Timestamp;
+use causeway_core::format::seconds;
 use causeway_core::link::{Direction, Link};
-use causeway_core::name::Name;
-use causeway_core::run_state::RunState;
-use causeway_core::stream::DesiredState;
-use causeway_core::verified::Verified;
-use causeway_replication::clock;
-use causeway_replication::gauge::PartitionFigures;
-use causeway_replication::request_error::RequestError;
-use causeway_runtime::status::survey::StreamSurvey;
 
-use self::objective::Loss;
-use crate::clients::{Clients, name_servers};
 use crate::context::{Asker, Context};
-use crate::delayed::backlog;
-use crate::delayed::backlog::Waiting;
-use crate::group_list::groups;
-use crate::observe::proof::{Proof, prove};
-use crate::offsets::sync::keeps_groups;
-use crate::settings::own_groups::keep_own_groups;
-use crate::settings::{self, Difference, Scope};
-use crate::summary::{findings, surveys};
-use crate::text::{counted, named};
-use crate::topics::primary::{self, Primary};
-
-/// Maximum age of the last rehearsal, in days.
-const REHEARSED_DAYS: i64 = 180;
-
-const DAY_MILLISECONDS: i64 = 86_400_000;
-
-/// Readiness of a link, and what was found for it.
-#[derive(Debug)]
-pub struct Assessment {
-    pub readiness: Readiness,
-    /// None if no offsets are synced, or no instance answered.
-    pub groups: Option<GroupList>,
-    pub standby: Result<Proof, RequestError>,
-    pub primary: Result<Primary, RequestError>,
-    pub clients: Clients,
-}
+use crate::judge::{Consent, Judgement, Kind, Question, Subject, buses, cluster, goals, judge, text};
+use crate::observe::Facts;
+use crate::text::{counted, is_or_are, named};
 
 /// Runs all checks afresh.
-pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Assessment {
-    let (instances, Asker { whole, view, .. }) = (&context.instances, asker);
-    // Boxed, because together they are too large for the stack of a request.
-    let (primary, standby, drift, consumers, clients, waiting, content) = tokio::join!(
-        Box::pin(primary::look(instances, whole, link)),
-        Box::pin(prove(instances, whole, link, link.standby())),
-        Box::pin(differences(context, asker, link)),
-        Box::pin(groups(context, view, link)),
-        Box::pin(Clients::of(context, asker, link)),
-        Box::pin(backlog::look(instances, (&link.primary, link.standby()))),
-        Box::pin(content::check(context, view, link))
-    );
-    let (now, findings) = (clock::now(), findings(context, view, link));
-    let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
-    let Loss { rpo_seconds, lag_messages } = Loss::of(link, &streams, now).with(primary.as_ref().ok());
-    let whole_standby = standby.as_ref().ok().filter(|standby| standby.away.is_empty());
-    let name_servers = name_servers(context, whole, link);
-    let noticed = applications::noticed_within(whole, link, &name_servers);
-    let rto = whole_standby.filter(|standby| standby.problems.is_empty()).map(|standby| standby.opens_within + noticed);
-    let rto_seconds = rto.as_ref().map(Duration::as_secs_f64);
-    let suspect = if whole_standby.is_some() { &link.primary } else { link.standby() };
-    let compared = consumers.as_ref().ok().cloned();
-    let mut checks = vec![
-        instances::with_unread(copying(link, &streams, suspect), link, primary.as_ref().ok()),
-        instances::topics(link, &findings, &primary, suspect),
-        content.unwrap_or_else(|| copies(&streams)),
-        instances::standby(link, &standby),
-        instances::settings(link, drift),
-        of_consumers(link, consumers, suspect),
-        applications::clients(link, &clients),
-        applications::transactions(link, primary.as_ref().ok()),
-        of_delayed(link, waiting),
-        check("decision", majority::rate(&*context.cluster, view, link)),
-        rehearsal(&whole.audit, link, now),
-    ];
-    checks.extend(objective::compare(link, rpo_seconds, rto_seconds));
-    checks.extend(applications::routes(whole, link, &name_servers));
-    checks.extend(rule::check(context, view, link));
-    checks.extend(buses::check(view, link, asker.sees_everything));
-    if link.extensions.is_spare {
-        checks.clear();
-    }
-    checks.extend(other_links::check(asker, link, primary.as_ref().ok()));
-    let readiness = Readiness {
+pub async fn assess(context: &Context, asker: Asker<'_>, link: &Link) -> Readiness {
+    shown(&judge(Facts::of(context, asker, link).await))
+}
+
+pub(crate) fn shown(judgement: &Judgement<'_>) -> Readiness {
+    let (link, findings) = (judgement.facts.link, judgement.worded(Question::Readiness, Consent::default()));
+    let mut subjects = BTreeSet::from_iter(Kind::ALL.iter().map(|kind| kind.subject()));
+    subjects.retain(|subject| *subject == Subject::OtherLinks || !link.extensions.is_spare);
+    let checks = Vec::from_iter(subjects.into_iter().filter_map(|subject| check(judgement, subject, &findings)));
+    Readiness {
         link: link.spec.name.clone(),
-        at: now,
+        at: judgement.facts.now,
         primary: link.primary.clone(),
         standby: link.standby().clone(),
         verdict: checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::NotReady),
-        rpo_seconds,
-        lag_messages,
-        rto_seconds,
+        rpo_seconds: judgement.loss.rpo_seconds,
+        lag_messages: judgement.loss.not_copied,
+        rto_seconds: judgement.rto.as_ref().map(Duration::as_secs_f64),
         checks,
-        uncovered: applications::uncovered(link),
+        uncovered: uncovered(&judgement.facts),
+        loss: judgement.shown_loss(),
+        findings,
+    }
+}
+
+/// None if the subject does not apply to the link.
+fn check(judgement: &Judgement<'_>, subject: Subject, findings: &[FindingView]) -> Option<Check> {
+    let name = subject.name();
+    let own = Vec::from_iter(findings.iter().filter(|finding| finding.subject == name));
+    let check =
+        |verdict, message| Check { subject: name.clone(), verdict, message, advice: None, kind: None, cause: None };
+    if let Some(worst) = own.first() {
+        let verdict = if worst.verdict.stops() { Verdict::NotReady } else { Verdict::AtRisk };
+        let message = Vec::from_iter(own.iter().map(|finding| finding.message.as_str())).join("; ");
+        return Some(Check { advice: worst.advice.clone(), kind: Some(worst.kind.clone()), ..check(verdict, message) });
+    }
+    let symptom = judgement.symptoms.iter().find(|(symptom, _)| symptom.subject() == subject);
+    let cause = match (symptom, passed(judgement, subject)) {
+        (Some((_, cause)), _) => *cause,
+        (None, Some(_)) if subject == Subject::Routes && judgement.has(Kind::RegionsUnknown) => Kind::RegionsUnknown,
+        (None, Some(message)) => return Some(check(Verdict::Ready, message)),
+        (None, None) if subject > Subject::Rehearsal => return None,
+        (None, None) => {
+            let causes = [Kind::PrimaryAway, Kind::StandbyAway, Kind::PrimaryBrokersAway, Kind::PrimaryUnknown];
+            causes.into_iter().find(|kind| judgement.has(*kind))?
+        }
     };
-    Assessment { readiness, groups: compared, standby, primary, clients }
+    let cause = findings.iter().find(|finding| finding.kind == cause.name()).or(findings.first())?;
+    let message = format!("not checked: {}", cause.message);
+    Some(Check { cause: Some(cause.kind.clone()), advice: cause.advice.clone(), ..check(Verdict::AtRisk, message) })
 }
 
-/// Settings that differ, as far as the user may know of them.
-async fn differences(context: &Context, asker: Asker<'_>, link: &Link) -> Result<Vec<Difference>, RequestError> {
-    let (ends, mut found) =
-        settings::look(&context.instances, asker.whole, link, Scope::Settings, &context.links).await?;
-    if !asker.sees_everything {
-        keep_own_groups(&ends, asker.view, link, &mut found).await?;
-    }
-    Ok(found.differences)
-}
-
-/// A check with these warnings, or with the sentence `otherwise` if there are none.
-fn warned(subject: &str, warnings: &[String], advice: String, otherwise: String) -> Check {
-    if warnings.is_empty() {
-        return check(subject, (Verdict::Ready, otherwise, None));
-    }
-    check(subject, (Verdict::AtRisk, warnings.join("; "), Some(advice)))
-}
-
-fn check(subject: &str, (verdict, message, advice): (Verdict, String, Option<String>)) -> Check {
-    Check { subject: subject.to_owned(), verdict, message, advice }
-}
-
-/// Lag of several streams, as far as it is known.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct KnownLag<'a> {
-    messages: u64,
-    /// Source brokers with a known lag in all queues.
-    known: BTreeSet<&'a str>,
-    /// Source brokers with an unknown lag in some queues.
-    unknown: BTreeSet<&'a str>,
-}
-
-impl<'a> KnownLag<'a> {
-    fn of(streams: &'a [&'a StreamSurvey<'a>]) -> Self {
-        let mut lag = Self::default();
-        for partition in streams.iter().flat_map(|stream| stream.current()) {
-            let broker = partition.committed.source_broker(partition.id);
-            match partition.figures.as_ref().and_then(PartitionFigures::lag_messages) {
-                Some(messages) => {
-                    lag.messages = lag.messages.saturating_add(messages);
-                    lag.known.insert(broker);
-                }
-                None => {
-                    lag.unknown.insert(broker);
-                }
+/// The sentence of a subject without findings; none if its facts were not read, or it does not apply.
+fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
+    let facts @ Facts { asker, link, node, instances, .. } = &judgement.facts;
+    let (primary, standby) = (&link.primary, link.standby());
+    Some(match subject {
+        Subject::Copying => format!("{} copied to the end", is_or_are(facts.outgoing().count(), "topic")),
+        Subject::Topics => instances.primary.known().map(|_| "every selected topic is followed".to_owned())?,
+        Subject::Copies => {
+            let partitions = node.streams.iter().flat_map(|stream| &stream.partitions);
+            match partitions.filter_map(|part| Some(part.figures.as_ref()?.verified.messages)).sum::<u64>() {
+                0 => "no message was compared with its copy yet".to_owned(),
+                count => format!("{} compared with their copies, and nothing differs", counted(count, "message")),
             }
         }
-        lag.known.retain(|broker| !lag.unknown.contains(broker));
-        lag
-    }
-}
-
-/// Checks that every topic is copied from the primary. `suspect` is the instance to test if one does not answer.
-fn copying(link: &Link, streams: &[StreamSurvey<'_>], suspect: &Name) -> Check {
-    let name = &link.spec.name;
-    let protects = |stream: &&StreamSurvey<'_>| {
-        stream.committed.spec.source.instance == link.primary && link.spec.selects_stream(stream.committed)
-    };
-    let protecting: Vec<_> = streams.iter().filter(protects).collect();
-    let in_states = |states: &[RunState]| -> Vec<&Name> {
-        let found = protecting.iter().filter(|stream| states.contains(&stream.condition.state));
-        found.map(|stream| &stream.committed.spec.name).collect()
-    };
-    let stopped =
-        in_states(&[RunState::Paused, RunState::Pausing, RunState::Blocked, RunState::Faulted, RunState::Deleting]);
-    let late = in_states(&[RunState::Ready, RunState::Starting, RunState::CatchingUp]);
-    let reported = if link.desired == DesiredState::Paused {
-        let advice = format!("causeway link resume {name}");
-        (Verdict::NotReady, "the link is paused: nothing is copied".to_owned(), Some(advice))
-    } else if protecting.is_empty() {
-        (Verdict::NotReady, "no topic is copied yet".to_owned(), Some(format!("causeway link show {name}")))
-    } else if let Some(first) = stopped.first() {
-        let message = format!("{} not copied now: {}", is_or_are(stopped.len(), "topic"), named(&stopped));
-        let why = protecting.iter().find(|stream| stream.committed.spec.name == **first);
-        let why = why.and_then(|stream| stream.condition.why.as_ref());
-        let message = why.map_or_else(|| message.clone(), |why| format!("{message}; {why}"));
-        let lag = KnownLag::of(&protecting);
-        let is_away = |stream: &&StreamSurvey<'_>| {
-            matches!(stream.condition.code, Some(ErrorCode::Unreachable | ErrorCode::TimedOut))
-        };
-        if !protecting.iter().any(is_away) {
-            (Verdict::NotReady, message, Some(format!("causeway stream show {first}")))
-        } else if *suspect != link.primary {
-            (Verdict::NotReady, message, Some(format!("causeway instance test {suspect}")))
-        } else if !lag.known.is_empty() && !lag.unknown.is_empty() {
-            let waiting = is_or_are(usize::try_from(lag.messages).unwrap_or(usize::MAX), "message");
-            let (away, others) = (named(&lag.unknown), named(&lag.known));
-            let message = format!(
-                "no answer from {away} of {suspect}, so the lag there is not known; {waiting} not copied yet from \
-                 {others}"
-            );
-            (Verdict::AtRisk, message, Some(format!("causeway instance test {suspect}")))
-        } else {
-            // An unreachable primary is the case for which the standby exists, so it is no reason against a failover.
-            let (primary, standby) = (&link.primary, link.standby());
-            let advice = format!("where {primary} is lost: causeway link failover {name} --to {standby}");
-            (Verdict::AtRisk, message, Some(advice))
+        Subject::Standby => {
+            let proof = instances.proof.known()?;
+            let (masters, name_servers) = (counted(proof.probed, "master"), counted(proof.name_servers, "name server"));
+            format!("{masters} of {standby} stored and returned a message, and the routes are right at {name_servers}")
         }
-    } else if !late.is_empty() {
-        let message = format!("{} still being copied: {}", is_or_are(late.len(), "topic"), named(&late));
-        (Verdict::AtRisk, message, Some("wait until they have caught up".to_owned()))
-    } else if let Some(stream) = protecting.iter().find(|stream| stream.leaves_messages()) {
-        let (name, why) = (&stream.committed.spec.name, stream.condition.why.as_deref().unwrap_or_default());
-        (Verdict::AtRisk, format!("{name} is not copied whole: {why}"), Some(format!("causeway stream show {name}")))
-    } else {
-        (Verdict::Ready, format!("{} copied to the end", is_or_are(protecting.len(), "topic")), None)
-    };
-    check("copying", reported)
-}
-
-fn is_or_are(count: usize, thing: &str) -> String {
-    format!("{} {}", counted(count, thing), if count == 1 { "is" } else { "are" })
-}
-
-/// Checks that verification found no differences between copies and their sources.
-fn copies(streams: &[StreamSurvey<'_>]) -> Check {
-    let mut compared = 0_u64;
-    let mut wrong = Vec::new();
-    for stream in streams {
-        let figures = stream.partitions.iter().filter_map(|partition| partition.figures.as_ref());
-        let verified: Vec<&Verified> = figures.map(|figures| &figures.verified).collect();
-        compared = verified.iter().map(|verified| verified.messages).fold(compared, u64::saturating_add);
-        if verified.iter().any(|verified| verified.differences != [0; 5]) {
-            wrong.push(&stream.committed.spec.name);
+        Subject::Settings if instances.users.known()?.is_checked => {
+            format!("{standby} has the settings of {primary}, and admits its users")
         }
-    }
-    let reported = if let Some(first) = wrong.first() {
-        let message =
-            format!("copies of {} differ from their sources: {}", counted(wrong.len(), "topic"), named(&wrong));
-        (Verdict::AtRisk, message, Some(format!("causeway stream verify {first}")))
-    } else if compared == 0 {
-        (Verdict::Ready, "no message was compared with its copy yet".to_owned(), None)
-    } else {
-        let compared = counted(usize::try_from(compared).unwrap_or(usize::MAX), "message");
-        (Verdict::Ready, format!("{compared} compared with their copies, and nothing differs"), None)
-    };
-    check("copies", reported)
-}
-
-/// Checks that consumers could continue at their current offsets. `suspect` is the instance to test if one does not
-/// answer.
-fn of_consumers(link: &Link, groups: Result<GroupList, RequestError>, suspect: &Name) -> Check {
-    let name = &link.spec.name;
-    let reported = match groups {
-        Err(_) if !keeps_groups(link) => {
-            let message =
-                "no consumer group's offsets are replicated: each would begin where its settings say".to_owned();
-            let advice =
-                (link.spec.direction == Direction::OneWay).then(|| format!("causeway link update {name} --group '*'"));
-            (if advice.is_some() { Verdict::AtRisk } else { Verdict::Ready }, message, advice)
+        Subject::Settings => format!("{standby} has the settings of {primary}"),
+        Subject::Consumers if link.spec.groups.include.is_empty() => {
+            "no consumer group's offsets are replicated: each would begin where its settings say".to_owned()
         }
-        Err(error) => {
-            let message = format!("offsets of consumer groups are unknown: {error}");
-            (Verdict::AtRisk, message, Some(format!("causeway instance test {suspect}")))
+        Subject::Consumers => {
+            let groups = &instances.groups.known()?.list.items;
+            let repeated = counted(groups.iter().filter_map(|group| group.repeated_messages).sum::<u64>(), "message");
+            format!("{} replicated; {repeated} would be consumed again", is_or_are(groups.len(), "consumer group"))
         }
-        Ok(GroupList { missing, .. }) if !missing.is_empty() => {
-            let message = format!("offsets of consumer groups are known only in part: {}", missing.join("; "));
-            (Verdict::AtRisk, message, Some(format!("causeway link groups {name}")))
-        }
-        Ok(GroupList { items: groups, .. }) => {
-            let is_unkept = |group: &&GroupView| group.why.is_some() || group.repeated_messages.is_none();
-            let unkept: BTreeSet<&String> = groups.iter().filter(is_unkept).map(|group| &group.name).collect();
-            let repeated = groups.iter().filter_map(|group| group.repeated_messages).fold(0, u64::saturating_add);
-            let repeated = counted(usize::try_from(repeated).unwrap_or(usize::MAX), "message");
-            if unkept.is_empty() {
-                let message = format!(
-                    "{} replicated; {repeated} would be consumed again",
-                    is_or_are(groups.len(), "consumer group")
-                );
-                (Verdict::Ready, message, None)
-            } else {
-                let message = format!(
-                    "{} not replicated, or only in part: {}",
-                    is_or_are(unkept.len(), "consumer group"),
-                    named(unkept)
-                );
-                (Verdict::AtRisk, message, Some(format!("causeway link groups {name}")))
+        Subject::Clients => {
+            let clients = instances.clients.known()?;
+            match (clients.at(primary).count(), clients.named(primary, |client| client.follows != Some(true))) {
+                (0, _) => format!("the brokers of {primary} know no client"),
+                (_, None) => "every client follows".to_owned(),
+                (_, Some(named)) => format!("these clients are not known to follow, so move them yourself: {named}"),
             }
         }
-    };
-    check("consumers", reported)
+        Subject::Transactions => instances.primary.known().map(|_| format!("no transaction is open at {primary}"))?,
+        Subject::Delayed => match instances.delayed.known()?.messages? {
+            0 => format!("no message waits for its time at {primary}"),
+            count => format!("{} that are not due yet would be delivered at {standby}", counted(count, "message")),
+        },
+        Subject::Decision => format!("enough nodes survive the loss of the region of {primary}"),
+        Subject::Rehearsal if link.spec.direction == Direction::TwoWay => {
+            "both instances take producers: there is nothing to switch".to_owned()
+        }
+        Subject::Rehearsal => match cluster::days_since_move(facts)? {
+            0 => "the last switchover was today".to_owned(),
+            days => format!("the last switchover was {} ago", counted(days, "day")),
+        },
+        Subject::Objective => {
+            let goals = goals(facts, &judgement.loss, judgement.rto).into_iter().zip(["RPO", "RTO"]);
+            goals.filter_map(|(goal, what)| Some(goal?.sentence(what))).reduce(|one, other| [one, other].join("; "))?
+        }
+        Subject::Routes => {
+            node.name_servers.first().map(|_| "clients get routes after the loss of either region".to_owned())?
+        }
+        Subject::Rule => {
+            let after = seconds(link.spec.failover_rule?.after_seconds.into());
+            format!("the link fails over by itself when {primary} has been silent for {after}")
+        }
+        Subject::Buses => buses::following(facts)?,
+        Subject::OtherStreams => return None,
+        Subject::OtherLinks => {
+            let others = asker.whole.connected_links(link).into_iter().filter(|other| other.id != link.id);
+            let others = Some(named(others.map(|other| text::link(*asker, &other.spec.name))));
+            let others = others.filter(|names| !names.is_empty())?;
+            format!("each message has one way to each instance, together with {others}")
+        }
+    })
 }
 
-/// Checks what would happen to delayed messages that are not due yet.
-fn of_delayed(link: &Link, waiting: Result<Waiting, RequestError>) -> Check {
-    let (name, primary, standby) = (&link.spec.name, &link.primary, link.standby());
-    let reported = match waiting {
-        Err(RequestError { why, .. }) => {
-            (Verdict::AtRisk, format!("how many messages wait for their time at {primary} is not known: {why}"), None)
-        }
-        Ok(Waiting { messages: None, .. }) => {
-            (Verdict::AtRisk, format!("{primary} does not tell how many messages wait for their time"), None)
-        }
-        Ok(Waiting { messages: Some(0), .. }) => {
-            (Verdict::Ready, format!("no message waits for its time at {primary}"), None)
-        }
-        Ok(Waiting { messages: Some(count), obstacle }) => {
-            let messages = counted(usize::try_from(count).unwrap_or(usize::MAX), "message");
-            if let Some(obstacle) = obstacle.filter(|_| link.spec.delayed) {
-                (Verdict::AtRisk, format!("{messages} are not due yet; {obstacle}"), None)
-            } else if link.spec.delayed {
-                let message = format!("{messages} that are not due yet would be delivered at {standby}");
-                (Verdict::Ready, message, None)
-            } else {
-                let message = format!("{messages} that are not due yet would be lost with {primary}");
-                (Verdict::AtRisk, message, Some(format!("causeway link update {name} --delayed")))
-            }
-        }
-    };
-    check("delayed", reported)
-}
-
-/// Checks that a switchover or failover was carried out recently.
-fn rehearsal(trail: &Trail, link: &Link, now: Timestamp) -> Check {
-    let name = &link.spec.name;
-    let is_rehearsal = |action: &str| matches!(action, "link.switchover" | "link.failover");
-    let last = trail.records().rev().find(|record| {
-        is_rehearsal(&record.request.action) && record.request.subject == name.as_str() && record.result == "done"
-    });
-    // Earlier releases stored only the first move. A switchover that was aborted is none.
-    let first = link.both_ways_since.filter(|since| *since != link.created_at && !link.owns_standby());
-    let last = link.extensions.moved_at.or(link.both_ways_since.and(last).map(|record| record.at)).or(first);
-    let days = last.map(|last| now.0.saturating_sub(last.0).max(0) / DAY_MILLISECONDS);
-    let advice = || Some(format!("causeway link switchover {name} --to {} --dry-run", link.standby()));
-    let reported = match days {
-        _ if link.spec.direction == Direction::TwoWay => {
-            (Verdict::Ready, "both instances take producers: there is nothing to switch".to_owned(), None)
-        }
-        None => (Verdict::AtRisk, "the link has never been switched".to_owned(), advice()),
-        Some(days) if days > REHEARSED_DAYS => {
-            (Verdict::AtRisk, format!("the last switchover was {days} days ago"), advice())
-        }
-        Some(0) => (Verdict::Ready, "the last switchover was today".to_owned(), None),
-        Some(days) => {
-            let days = usize::try_from(days).unwrap_or(usize::MAX);
-            (Verdict::Ready, format!("the last switchover was {} ago", counted(days, "day")), None)
-        }
-    };
-    check("rehearsal", reported)
-}
-
-#[cfg(test)]
-mod tests {
-
-    use causeway_core::command::{CURRENT_VERSION, Command};
-    use causeway_core::operation::OperationKind;
-    use causeway_core::partition::PartitionId;
-    use causeway_core::state::State;
-    use causeway_runtime::status::StatusBoard;
-    use causeway_runtime::status::survey::survey;
-
-    use super::*;
-    use causeway_test_support::two_streams::{NOW, Replica, name, two_streams, with_a_link};
-
-    #[test]
-    fn consumers_go_on_where_all_groups_have_their_places() {
-        let view = with_a_link();
-        let link = &view.links[&name("dr")];
-        let group = |repeated_messages, why: Option<&str>| GroupView {
-            name: "billing".to_owned(),
-            home: None,
-            queues: 1,
-            repeated_messages,
-            why: why.map(str::to_owned),
-            held_back: None,
-        };
-        let list = |items| GroupList { items, ..GroupList::default() };
-        let verdict = |groups| of_consumers(link, Ok(list(groups)), &link.primary).verdict;
-        assert_eq!(verdict(vec![group(Some(4), None)]), Verdict::Ready);
-        assert_eq!(verdict(vec![group(Some(4), None), group(None, None)]), Verdict::AtRisk);
-        assert_eq!(verdict(vec![group(Some(0), Some("it is left alone"))]), Verdict::AtRisk);
-        let partly = GroupList { missing: vec!["broker b does not answer".to_owned()], ..list(Vec::new()) };
-        let check = of_consumers(link, Ok(partly), &link.primary);
-        assert!(check.verdict == Verdict::AtRisk && check.message.contains("broker b"), "{check:?}");
-    }
-
-    #[test]
-    fn the_lag_is_reported_as_far_as_it_is_known() {
-        let (mut view, board) = (two_streams(), StatusBoard::default());
-        let ids: Vec<PartitionId> = view.partitions.keys().take(2).cloned().collect();
-        for id in &ids {
-            board.partition(id, view.partitions[id].epoch, Timestamp(1)).set_durable(3, None);
-        }
-        board.gauge(&ids[0]).unwrap().set_source(3, 8);
-        view.partitions.get_mut(&ids[1]).unwrap().queue.broker = Some("other".to_owned());
-        let streams = survey(&view, &board);
-        let orders = [&streams[0]];
-        let lag = KnownLag::of(&orders);
-        assert_eq!((lag.messages, lag.known.len()), (5, 1));
-        assert_eq!(lag.unknown, BTreeSet::from(["other"]));
-    }
-
-    #[test]
-    fn the_last_rehearsal_outlasts_the_audit_trail() {
-        let mut replica = Replica::at(NOW);
-        (replica.state, replica.index) = (with_a_link(), 100);
-        let after = |view: &State, days: i64| {
-            rehearsal(&Trail::default(), &view.links[&name("dr")], Timestamp(NOW.0 + 10 + days * DAY_MILLISECONDS))
-        };
-        assert_eq!(after(&replica.state, 0).verdict, Verdict::AtRisk);
-        let (link, kind, to) = (name("dr"), OperationKind::Failover, name("hohhot"));
-        replica.state.cluster_version = CURRENT_VERSION;
-        replica.state.links.get_mut(&link).unwrap().both_ways_since = Some(Timestamp(1));
-        replica.apply(Command::BeginOperation {
-            link,
-            kind,
-            to,
-            route_seconds: 0,
-            lost_seconds: None,
-            fenced: BTreeSet::new(),
-        });
-        assert_eq!(after(&replica.state, 3).message, "the last switchover was 3 days ago");
-        assert_eq!(after(&replica.state, 181).verdict, Verdict::AtRisk);
-    }
+/// Risks that no check covers.
+fn uncovered(facts: &Facts<'_>) -> Vec<String> {
+    let standby = facts.link.standby();
+    vec![
+        format!("whether applications reach {standby}, and whether it can carry their load"),
+        format!("proxies, and name servers that are not listed for {standby}"),
+        "the time that you take to move clients which do not follow".to_owned(),
+    ]
 }

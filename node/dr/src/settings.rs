@@ -5,12 +5,13 @@
 //! and are pure; [`align`] applies the changes that cannot do harm. [`access`] does the same for users and their rights
 //! ([`users`], [`policies`], [`resources`]), only on request; [`clear_text`] checks first that their passwords cannot
 //! be read in transit. For a primary of 4.x, [`accounts`] translates its users, and `traffic` finds the types of
-//! topics.
+//! topics. [`admission`] finds the users that the standby would refuse.
 //!
 //! Every node checks periodically and records on the [`LinkBoard`] since when a setting differs.
 
 pub mod access;
 pub mod accounts;
+pub mod admission;
 pub mod align;
 pub(crate) mod brokers;
 pub mod clear_text;
@@ -24,11 +25,9 @@ pub(crate) mod traffic;
 pub mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_api::drift::Kind;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::LinkId;
 use causeway_core::link::Link;
@@ -46,6 +45,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::links::board::LinkBoard;
+pub use crate::links::board::settings::{Scope, Setting};
 use crate::links::bus_topics;
 use crate::offsets::groups::Ends;
 use crate::settings::access::{AccessChange, AccessTable};
@@ -69,29 +69,6 @@ const CONCURRENCY: usize = 8;
 /// Maximum number of differences that a check returns, not counting the remaining ones of the last topic, group or
 /// user. The others appear once these are resolved.
 pub const MOST_DIFFERENCES: usize = 1_000;
-
-/// A setting of one topic, group or user.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Setting {
-    pub kind: Kind,
-    /// Name of the topic, group or user at the link's source, without namespace.
-    pub of: String,
-    /// Name of the setting at the brokers. `exists` stands for the topic, group or user itself. For a policy, the
-    /// resource as the standby names it.
-    pub name: String,
-}
-
-impl fmt::Display for Setting {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            Kind::Topic => "topic",
-            Kind::Group => "group",
-            Kind::User => "user",
-            Kind::Policy => "policy",
-        };
-        write!(formatter, "{kind} {} {}", self.of, self.name)
-    }
-}
 
 /// Way to resolve a difference.
 #[derive(Debug, Clone, PartialEq)]
@@ -142,15 +119,6 @@ pub struct DriftReport {
     members: accounts::Members,
     /// Users of the primary, if the caller gave them.
     pub file: Option<Arc<Accounts>>,
-}
-
-/// Extent of a comparison.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
-    /// Topics and consumer groups.
-    Settings,
-    /// Users and their rights as well.
-    SettingsAndUsers,
 }
 
 /// Settings of groups in the brokers' format, by broker and by group without its namespace.
@@ -379,6 +347,8 @@ async fn group_tables(
 
 #[cfg(test)]
 mod tests {
+    use causeway_api::drift::Kind;
+
     use super::*;
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use causeway_api::link::{LinkFigures, LinkView};
 use causeway_api::status::ConditionView;
 use causeway_core::ids::Timestamp;
-use causeway_core::link::{Direction, Link};
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::state::State;
@@ -13,10 +13,10 @@ use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::{StreamSurvey, severity, survey};
-use causeway_runtime::telemetry::rates::{lag_messages, worst_rpo_seconds};
 
 use crate::context::Context;
 use crate::links::board::Findings;
+use crate::loss::{Loss, is_comparing, protects};
 
 pub fn shown(context: &Context, view: &State, link: &Link) -> LinkView {
     let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
@@ -89,7 +89,7 @@ fn condition(link: &Link, failure: Option<&RequestError>, streams: &[StreamSurve
 
 /// The running stream in the worst state; none if the link is paused.
 fn worst<'a>(link: &Link, streams: &'a [StreamSurvey<'a>]) -> Option<&'a StreamSurvey<'a>> {
-    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
+    let active = streams.iter().filter(|stream| is_active(stream));
     active.filter(|_| link.desired != DesiredState::Paused).max_by_key(|stream| severity(stream.condition.state))
 }
 
@@ -118,28 +118,18 @@ pub fn figures(context: &Context, link: &Link, streams: &[StreamSurvey<'_>], now
         *count = usize::saturating_add(*count, 1);
         figures.partitions = figures.partitions.saturating_add(stream.partitions.len());
     }
-    let active = streams.iter().filter(|stream| stream.committed.desired == DesiredState::Running);
-    let protects = |stream: &&StreamSurvey<'_>| {
-        link.spec.direction == Direction::TwoWay || stream.committed.spec.source.instance == link.primary
-    };
-    let active: Vec<_> = active.filter(protects).collect();
-    let reported = active.iter().map(|stream| stream.current().map(|partition| partition.figures.as_ref()).collect());
-    let reported: Option<Vec<Vec<_>>> = reported.collect();
-    if let Some(reported) = reported.filter(|reported| !reported.is_empty() && !is_comparing(link, streams)) {
-        figures.lag_messages =
-            reported.iter().try_fold(0_u64, |sum, stream| Some(sum.saturating_add(lag_messages(stream)?)));
-        figures.rpo_seconds =
-            reported.iter().try_fold(0.0_f64, |worst, stream| Some(worst.max(worst_rpo_seconds(stream, now)?)));
+    let Loss { rpo_seconds, not_copied, .. } = Loss::of(link, streams, now);
+    let active = Vec::from_iter(streams.iter().filter(|stream| is_active(stream) && protects(link, stream)));
+    let is_reported = active.iter().flat_map(|stream| stream.current()).all(|partition| partition.figures.is_some());
+    if is_reported && !active.is_empty() && !is_comparing(link, streams) {
         let rates = active.iter().map(|stream| Some(context.rates.rates(stream.committed.id)?.written_messages));
         figures.copied_messages_per_second = rates.sum();
     }
-    figures
+    LinkFigures { rpo_seconds, lag_messages: not_copied, ..figures }
 }
 
-/// True if it is not known yet what the standby lacks.
-pub(crate) fn is_comparing(link: &Link, streams: &[StreamSurvey<'_>]) -> bool {
-    link.extensions.pending.keys().any(|topic| link.spec.selects(topic))
-        || streams
-            .iter()
-            .any(|stream| stream.committed.comparing_since().is_some() && link.spec.selects_stream(stream.committed))
+/// True if a stream should run, and has not lost all of its queues.
+fn is_active(stream: &StreamSurvey<'_>) -> bool {
+    stream.committed.desired == DesiredState::Running
+        && (stream.partitions.is_empty() || stream.current().next().is_some())
 }

@@ -23,6 +23,12 @@ pub fn counted<N: Display + From<u8> + PartialEq>(count: N, thing: &str) -> Stri
     if count == N::from(1) { format!("1 {thing}") } else { format!("{count} {thing}s") }
 }
 
+/// Formats a count as `1 topic is` or `2 topics are`.
+pub(crate) fn is_or_are<N: Display + From<u8> + PartialEq>(count: N, thing: &str) -> String {
+    let verb = if count == N::from(1) { "is" } else { "are" };
+    format!("{} {verb}", counted(count, thing))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

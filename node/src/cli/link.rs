@@ -52,11 +52,20 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
             &link_drift::Users { with_users, without_tls, acl_file },
             change.dry_run,
         ),
-        LinkCommand::Switchover { name, to, route_seconds, deadline_seconds, fence_users, no_wait, change } => {
+        LinkCommand::Switchover {
+            name,
+            to,
+            route_seconds,
+            deadline_seconds,
+            fence_users,
+            consent,
+            no_wait,
+            change,
+        } => {
             let (to, users) = (segment(&to), segment(&fence_users));
             let wait = route_seconds.map(|seconds| format!("&route_seconds={seconds}")).unwrap_or_default();
             let deadline = deadline_seconds.map(|seconds| format!("&deadline_seconds={seconds}")).unwrap_or_default();
-            let parts = format!("to={to}{wait}{deadline}&fence_users={users}");
+            let parts = format!("to={to}{wait}{deadline}&fence_users={users}{}", consent.query());
             link_operation::begin(session, &name, ("switchover", &parts), change.dry_run, !no_wait)
         }
         LinkCommand::Failover { name, to, force, no_wait, change } => {
@@ -299,8 +308,8 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
     let mut table = Table::new(vec![
         Column::left("LINK"),
         Column::left("STATE"),
-        Column::left("FROM"),
-        Column::left("TO"),
+        Column::left("PRIMARY"),
+        Column::left("STANDBY"),
         Column::right("STREAMS"),
         Column::right("LAG"),
         Column::right("RPO"),
@@ -309,12 +318,13 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
     for item in &items {
         let link: LinkView = session.api.read(item)?;
         let (word, tone) = shown(&link.condition);
+        let standby = if link.primary == link.source { &link.target } else { &link.source };
         let ways = if link.direction == Direction::TwoWay { "both ways" } else { "" };
         table.row(vec![
             Cell::from(link.name.to_string()),
             Cell::toned(word, tone),
-            link.source.to_string().into(),
-            own(format!("{} {ways}", link.target).trim_end()).into(),
+            link.primary.to_string().into(),
+            own(format!("{standby} {ways}").trim_end()).into(),
             link.figures.streams.to_string().into(),
             or_unknown(link.figures.lag_messages).into(),
             own(seconds_or_unknown(link.figures.rpo_seconds)).into(),
@@ -344,6 +354,7 @@ fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         Column::left("CONSUMES AT"),
         Column::right("QUEUES"),
         Column::right("CONSUMED AGAIN"),
+        Column::right("SKIPPED"),
         Column::left("WHY").wrapped(),
     ]);
     for group in items {
@@ -352,6 +363,7 @@ fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
             group.home.map_or_else(|| "?".to_owned(), |home| home.to_string()).into(),
             group.queues.to_string().into(),
             or_unknown(group.repeated_messages).into(),
+            or_unknown(group.skipped_messages).into(),
             own(group.why.or(group.held_back).unwrap_or_default()).into(),
         ]);
     }

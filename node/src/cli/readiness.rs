@@ -25,6 +25,8 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     }
     let Readiness { primary, standby, verdict, rpo_seconds, lag_messages, rto_seconds, checks, uncovered, .. } =
         readiness;
+    // One cause is shown once, however many checks it has prevented.
+    let (checks, prevented): (Vec<_>, Vec<_>) = checks.into_iter().partition(|check| check.cause.is_none());
     let found = checks.iter().filter(|check| check.verdict == verdict).count();
     let found = counted(u64::try_from(found).unwrap_or(u64::MAX), shown(verdict).0);
     session.screen.line(match verdict {
@@ -56,6 +58,10 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         ]);
     }
     session.screen.table(&table);
+    if !prevented.is_empty() {
+        let subjects = Vec::from_iter(prevented.into_iter().map(|check| own(check.subject))).join(", ");
+        session.screen.line(format!("not checked for the causes above: {subjects}"));
+    }
     uncovered.into_iter().for_each(|what| session.screen.line(format!("not checked: {what}")));
     Ok(exit)
 }

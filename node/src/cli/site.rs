@@ -43,8 +43,8 @@ pub fn execute(session: &mut Session, command: SiteCommand) -> Result<Exit, Fail
         }
         SiteCommand::Apply { file, followed } => operation::apply(session, &file, &followed),
         SiteCommand::Wait { name } => operation::follow(session, read(session, &name)?),
-        SiteCommand::Retry { name, links, force, followed } => {
-            operation::decide(session, &name, &format!("retry?links={}&force={force}&", listed(&links)), &followed)
+        SiteCommand::Retry { name, links, consent, followed } => {
+            operation::decide(session, &name, &format!("retry?links={}{}&", listed(&links), consent.query()), &followed)
         }
         SiteCommand::Skip { name, links, followed } => {
             operation::decide(session, &name, &format!("skip?links={}&", listed(&links)), &followed)

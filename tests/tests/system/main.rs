@@ -18,3 +18,4 @@ mod refill;
 mod spoiled_standby;
 mod stub_pair;
 mod traces;
+mod verdicts;

@@ -47,6 +47,7 @@ export function shownOnce(...pairs) {
 //   request(value)          what is sent
 //   send(request)           sends it, if that takes more than one request
 //   plan(answer, value)     shows the answer of the dry run; its effects by default
+//   isRefused(answer)       true if the plan says that the change would be refused
 //   effects                 sentences in place of a dry run, for requests that have none
 //   danger, typed           it cannot be undone; a name that the user has to type
 //   refused(failure)        takes over if the dry run is refused, and returns true if it did
@@ -84,7 +85,8 @@ export function change(options) {
       const answer = options.effects
         ? { effects: options.effects }
         : await send({ ...request, query: { ...request.query, dry_run: true } });
-      confirm(request, value, options.plan ? options.plan(answer, value) : sentences(answer.effects));
+      const plan = options.plan ? options.plan(answer, value) : sentences(answer.effects);
+      confirm(request, value, plan, !options.isRefused?.(answer));
     } catch (failure) {
       if (form) ask(failure);
       else if (options.refused?.(failure)) close();
@@ -92,7 +94,7 @@ export function change(options) {
     }
   }
 
-  function confirm(request, value, plan) {
+  function confirm(request, value, plan, isPossible) {
     const name =
       options.typed && new Form([{ path: "name", label: t("Type {} to confirm", options.typed), required: true }]);
     const submit = () => {
@@ -116,8 +118,8 @@ export function change(options) {
         plan,
         changes.length > 0 && facts(...changes),
         unchanged,
-        name && name.node,
-        actions(go, form && button(t("Back"), () => ask()), cancel()),
+        isPossible && name && name.node,
+        actions(isPossible && go, form && button(t("Back"), () => ask()), cancel()),
       ),
     );
     title.focus();

@@ -136,6 +136,21 @@ const moving = (link, verb) => (query) => ({
   query: { ...query, fence_users: query.fence_users?.join(","), to: standbyOf(link) },
 });
 
+// The risks of a switchover that an operator can accept.
+export const CONSENT = [
+  { path: "accept_skipped", label: t("Messages that groups may skip (--accept-skipped)"), kind: "number", more: true },
+  { path: "force", label: t("Start despite the problems of the plan (--force)"), kind: "check", more: true },
+];
+
+const isRefused = ({ verdict }) => ["needs_force", "needs_acceptance", "refused"].includes(verdict);
+
+// The first sentence of a plan is its verdict.
+function movePlan(answer, ...more) {
+  const [first, ...rest] = answer.effects;
+  const state = isRefused(answer) ? "failed" : answer.verdict === "warning" ? "warning" : "ok";
+  return [notice(state, el("b", {}, first)), sentences([...rest, ...more])];
+}
+
 export function switchOver(link) {
   const standby = standbyOf(link);
   change({
@@ -162,10 +177,12 @@ export function switchOver(link) {
         kind: "list",
         more: true,
       },
+      ...CONSENT,
     ],
     request: moving(link, "switchover"),
-    plan: ({ effects }) =>
-      sentences([...effects, t("Move consumers that do not follow at any time. They continue where they stopped.")]),
+    isRefused,
+    plan: (answer) =>
+      movePlan(answer, t("Move consumers that do not follow at any time. They continue where they stopped.")),
     toast: t("The switchover has begun."),
     typed: link.name,
     danger: true,
@@ -191,6 +208,8 @@ export function failOver(link) {
       },
     ],
     request: moving(link, "failover"),
+    isRefused,
+    plan: (answer) => movePlan(answer),
     typed: link.name,
     danger: true,
     done: () => [

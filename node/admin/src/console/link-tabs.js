@@ -67,7 +67,10 @@ function asked(intro, work) {
 
 async function readiness(_, to) {
   const { primary, standby, verdict, checks, uncovered, rto_seconds: rto, at } = await get(`${to}/readiness`);
-  const found = checks.filter((check) => check.verdict === verdict).length;
+  // One cause is shown once, however many checks it has prevented.
+  const made = checks.filter(({ cause }) => !cause);
+  const prevented = checks.filter(({ cause }) => cause).map(({ subject }) => SUBJECTS[subject] ?? subject);
+  const found = made.filter((check) => check.verdict === verdict).length;
   const [state, words] = {
     ready: ["ok", t("{} is ready to take over", standby)],
     at_risk: ["warning", t("{} is ready to take over. Warnings: {}", standby, found)],
@@ -88,8 +91,8 @@ async function readiness(_, to) {
     );
   return [
     notice(state, el("b", {}, words), anyway, aside(format.joined(took, t("checked at {}", format.time(at))))),
-    findings(checks, SUBJECTS),
-    el("div", {}, el("p", {}, t("Not checked:")), sentences(uncovered)),
+    findings(made, SUBJECTS),
+    el("div", {}, el("p", {}, t("Not checked:")), sentences([...prevented, ...uncovered])),
   ];
 }
 
@@ -128,6 +131,7 @@ function groups(page, node) {
     [t("Follows its offsets at"), ({ home }) => home],
     [t("Queues"), ({ queues }) => format.count(queues), "number"],
     [t("Consumed again after a move"), (group) => format.messages(group.repeated_messages), "number"],
+    [t("Skipped after a move"), (group) => format.messages(group.skipped_messages), "number"],
     may("operator") &&
       actionColumn(
         (group) => (group.why || group.held_back) && button(t("Sync again"), () => follow(group), "quiet", group.name),

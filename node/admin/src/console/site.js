@@ -4,6 +4,7 @@ import { get, may, path } from "./api.js";
 import { act, change, prepared, remove, report } from "./change.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
+import { CONSENT } from "./link-changes.js";
 import { actions, button, facts, heading, link, notice, section, sentences, table } from "./parts.js";
 import { atHome, editSite, outcome } from "./sites.js";
 import { badge } from "./states.js";
@@ -101,7 +102,8 @@ function progress(operation, to) {
 async function readiness(to) {
   const { verdict, links, unchecked, rpo_seconds: rpo, rto_seconds: rto } = await get(`${to}/readiness`);
   const shown = (found) => badge({ ready: "ok", at_risk: "warning", not_ready: "failed" }[found]);
-  const worst = (item) => item.verdict !== "ready" && item.checks.find((one) => one.verdict === item.verdict).message;
+  const worst = (item) =>
+    item.verdict !== "ready" && item.checks.find((one) => one.verdict === item.verdict && !one.cause).message;
   const columns = [
     LINK,
     [t("Result"), (item) => shown(item.verdict)],
@@ -164,6 +166,7 @@ function switchOver(name, to, label) {
       more: true,
       hint: t("The primary is reopened if the standby is not open by then. The plan names the default."),
     },
+    ...CONSENT,
   ]);
 }
 

@@ -20,6 +20,7 @@ use causeway_core::state::State;
 use causeway_core::stream::{Stream, StreamSpec};
 use causeway_core::topic::Endpoint;
 use causeway_core::user::{Role, User, UserSpec};
+use causeway_dr::context::Asker;
 
 use crate::http::answer::{Error, RequestFault};
 use crate::http::scope::{Scope, letters_of_link, matched, topics_of_link};
@@ -78,6 +79,12 @@ impl Identity {
     #[must_use]
     pub fn sees_everything(&self) -> bool {
         self.scopes.is_empty()
+    }
+
+    /// The user as the judge of moves needs it. `view` is the part of the `whole` state that the user may see.
+    pub(crate) fn asker<'a>(&self, whole: &'a State, view: &'a State) -> Asker<'a> {
+        let sees_users = self.sees_everything() && self.role >= Role::Operator;
+        Asker { sees_users, ..Asker::now(whole, view, self.sees_everything()) }
     }
 
     /// True if the user may see the messages and events in scope, and texts that can quote them.

@@ -33,7 +33,7 @@ async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
     let _permit = site.probe_permit()?;
-    Ok(json(&groups(&site.context.dr(), &view, link).await?))
+    Ok(json(&groups(&site.context.dr(), link).await?))
 }
 
 /// Discards the progress that a group made at the standby, and sets its offsets to the position where it stopped at the

@@ -14,10 +14,10 @@ use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
 use causeway_core::outcome::Refusal;
-use causeway_dr::context::Asker;
-use causeway_dr::plan::failover::Findings;
-use causeway_dr::plan::switchover::{Options, plan};
-use causeway_dr::readiness::majority::by_hand;
+use causeway_dr::judge::Consent;
+use causeway_dr::judge::cluster::by_hand;
+use causeway_dr::moves::plan::switchover::Options;
+use causeway_dr::moves::plan::{self, Move};
 use causeway_dr::text::joined;
 
 use crate::http::answer::{Answer, Error, check_version, json};
@@ -43,7 +43,8 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 }
 
 async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
-    let SwitchoverQuery { to, dry_run, route_seconds, deadline_seconds, fence_users } = read_query(&request)?;
+    let SwitchoverQuery { to, dry_run, route_seconds, deadline_seconds, fence_users, force, accept_skipped } =
+        read_query(&request)?;
     if route_seconds > Some(MAXIMUM_ROUTE_SECONDS) {
         let message = format!("it is at most {MAXIMUM_ROUTE_SECONDS}");
         return Err(Error::field(ErrorCode::InvalidRequest, "route_seconds", message));
@@ -56,7 +57,13 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
     check_version(&request, link.version)?;
     whole.expect_switchable(&link.spec.name, OperationKind::Switchover, &to)?;
     let _permit = app.probe_permit()?;
-    let plan = plan(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link, &options).await?;
+    if !dry_run {
+        expect_majority(&app, None)?;
+    }
+    let (dr, consent) = (app.context.dr(), Consent { force, skipped: accept_skipped });
+    let judged = Move::of(&dr, who.asker(&whole, &view), link, OperationKind::Switchover, consent).await;
+    judged.expect_allowed(dry_run)?;
+    let plan = plan::switchover::plan(&dr, &judged, &options).await?;
     if dry_run {
         return Ok(json(&plan));
     }
@@ -70,25 +77,29 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
 
 async fn failover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     let FailoverQuery { to, dry_run, force } = read_query(&request)?;
-    let view = who.view(app.context.cluster.view());
+    let whole = app.context.cluster.view();
+    let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
     check_version(&request, link.version)?;
-    app.context.cluster.view().expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
-    if let Some(why) = app.context.cluster.no_majority() {
-        return Err(Error::Unavailable { why: format!("{why}; {}", by_hand(link)), leader: None, nothing_done: true });
-    }
+    whole.expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
+    expect_majority(&app, Some(by_hand(link)))?;
     let _permit = app.probe_permit()?;
-    let findings = Findings::of(&app.context.dr(), &view, link).await?;
+    let consent = Consent { force, skipped: 0 };
+    let judged = Move::of(&app.context.dr(), who.asker(&whole, &view), link, OperationKind::Failover, consent).await;
+    judged.expect_allowed(dry_run)?;
     if dry_run {
-        let whole = app.context.cluster.view();
-        return Ok(json(&findings.plan(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link)));
+        return Ok(json(&plan::failover::plan(&judged)));
     }
-    if let Some(message) = findings.objection(link).filter(|_| !force) {
-        return Err(Error::Node { code: ErrorCode::CannotSwitch, message });
-    }
-    findings.commit(&app.acting(&who), &view, link).await?;
+    plan::failover::begin(&judged, &app.acting(&who)).await?;
     answer(&app, &who, &path, StatusCode::OK)
+}
+
+/// Fails as every change does while nothing can be committed.
+pub(crate) fn expect_majority(app: &AppState, advice: Option<String>) -> Result<(), Error> {
+    let Some(why) = app.context.cluster.no_majority() else { return Ok(()) };
+    let why = Vec::from_iter([why].into_iter().chain(advice)).join("; ");
+    Err(Error::Unavailable { why, leader: None, nothing_done: true })
 }
 
 /// Parses a comma-separated list of users.

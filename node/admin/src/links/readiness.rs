@@ -3,7 +3,6 @@
 use actix_web::web;
 use actix_web::web::{Data, Path};
 use causeway_dr::clients::Clients;
-use causeway_dr::context::Asker;
 use causeway_dr::readiness::assess;
 
 use crate::http::answer::{Answer, json};
@@ -22,7 +21,7 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    Ok(json(&assess(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link).await.readiness))
+    Ok(json(&assess(&app.context.dr(), who.asker(&whole, &view), link).await))
 }
 
 async fn clients(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
@@ -30,7 +29,7 @@ async fn clients(app: Data<AppState>, who: Identity, path: Path<String>) -> Answ
     let view = who.view(whole.clone());
     let link = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    Ok(json(&Clients::of(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), link).await.list()))
+    Ok(json(&Clients::of(&app.context.dr(), who.asker(&whole, &view), link).await.list()))
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use causeway_core::operation::OperationKind;
 use causeway_core::outcome::{Refusal, SiteRefusal};
 use causeway_core::site::{LinkMove, MoveState, Site, SiteCommand, SiteOperation};
 use causeway_core::state::State;
-use causeway_dr::context::Asker;
-use causeway_dr::sites::preview::Findings;
+use causeway_dr::judge::Consent;
+use causeway_dr::sites::preview::LinkPlans;
 
 use super::operations::refuse_for;
 use super::{ONE, commit, find_to_operate, named_links};
@@ -45,7 +45,7 @@ fn chosen(site: &Site, operation: &SiteOperation, list: &str) -> Result<BTreeSet
 
 /// Retries the links that can move now. Fails if none can.
 async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
-    let RetrySiteQuery { links, force, dry_run } = read_query(&request)?;
+    let RetrySiteQuery { links, force, accept_skipped, dry_run } = read_query(&request)?;
     let view = who.view(app.context.cluster.view());
     let site = find_to_operate(&who, (&view, &path), &request)?;
     let (name, version) = (&site.spec.name, site.version);
@@ -58,23 +58,18 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
     }
     let _permit = app.probe_permit()?;
     let whole = app.context.cluster.view();
-    let findings = Findings::of(
-        &app.context.dr(),
-        Asker::now(&whole, &view, who.sees_everything()),
-        operation.request.kind,
-        &moves,
-    )
-    .await;
-    refuse_for(findings.alive().filter(|_| !force).collect())?;
-    let ready = || findings.links.values().filter(|link| link.state != MoveState::Blocked);
+    let (kind, consent) = (operation.request.kind, Consent { force, skipped: accept_skipped });
+    let judged = LinkPlans::of(&app.context.dr(), who.asker(&whole, &view), kind, consent, &moves).await;
+    refuse_for(judged.alive.iter().cloned().collect())?;
+    let ready = || judged.links.values().filter(|link| link.state != MoveState::Blocked);
     if ready().next().is_none() {
-        refuse_for(findings.blocked().collect())?;
+        refuse_for(judged.blocked().collect())?;
     }
     if dry_run {
-        let effects = ready().map(|ready| format!("link {} would be retried", ready.link)).chain(findings.blocked());
+        let effects = ready().map(|ready| format!("link {} would be retried", ready.link)).chain(judged.blocked());
         return Ok(json(&ChangePlan { dry_run, effects: effects.collect() }));
     }
-    findings.prepare(&app.acting(&who), &view).await?;
+    judged.prepare(&app.acting(&who)).await?;
     let is_failover = operation.request.kind == OperationKind::Failover;
     let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds.filter(|_| is_failover))).collect();
     commit(&app, &who, name, SiteCommand::Retry { site: name.clone(), version, links }).await

@@ -2,7 +2,6 @@
 
 use actix_web::web;
 use actix_web::web::{Data, Path};
-use causeway_dr::context::Asker;
 use causeway_dr::sites::readiness::assess;
 
 use super::{ONE, find};
@@ -20,5 +19,5 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let view = who.view(whole.clone());
     let site = find(&view, &path)?;
     let _permit = app.probe_permit()?;
-    Ok(json(&assess(&app.context.dr(), Asker::now(&whole, &view, who.sees_everything()), site).await))
+    Ok(json(&assess(&app.context.dr(), who.asker(&whole, &view), site).await))
 }

@@ -102,7 +102,8 @@ async fn an_operation_that_can_move_nothing_is_refused_with_every_reason() {
         let (status, answer) = ask(&fixture, "ann", &format!("POST /v1/sites/east:{verb}?to=away"), None).await;
         let faults = answer["faults"].as_array().unwrap();
         assert_eq!((status, faults.len()), (400, 2), "{answer:#}");
-        assert!(faults[0]["message"].as_str().unwrap().starts_with("link dr is blocked: hohhot does not answer"));
+        let first = faults[0]["message"].as_str().unwrap();
+        assert!(first.starts_with("link dr is blocked: ") && first.contains("hohhot does not answer"), "{first}");
     }
     let (status, answer) = ask(&fixture, "ann", "POST /v1/sites/east:switchover?to=home", None).await;
     assert_eq!((status, &answer["error"]["message"]), (409, &json!("no link of site east has to move")));

@@ -35,6 +35,9 @@ pub struct GroupView {
     /// Messages that would be consumed again at most if its consumers went on at the target now, beside what they did
     /// not commit; none where its place is not known there.
     pub repeated_messages: Option<u64>,
+    /// Messages that it has not consumed at the primary and would not get at the standby; none if that is not known.
+    #[serde(default)]
+    pub skipped_messages: Option<u64>,
     /// Why it is not replicated, or only in part.
     pub why: Option<String>,
     /// Why it is kept in front of what it has committed, though nothing is wrong: its consumers popped messages and

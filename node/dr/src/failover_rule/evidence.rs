@@ -1,4 +1,4 @@
-//! Decides whether the failover rule of a link applies.
+//! Checks the conditions of a link's failover rule: who confirms the silence, for how long, and at which loss.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,10 +8,9 @@ use causeway_core::ids::NodeId;
 use causeway_core::link::Link;
 use causeway_core::node::MemberRole;
 use causeway_core::state::State;
-use causeway_core::stream::DesiredState;
 use causeway_runtime::status::node::{NodeReport, Observation};
 
-use crate::readiness::rule::has_observer;
+use crate::judge::cluster::has_observer;
 
 /// What is known about a link whose primary is silent.
 pub(super) struct Evidence<'a> {
@@ -28,12 +27,6 @@ impl Evidence<'_> {
     pub(super) fn obstacle(&self, view: &State, link: &Link) -> Option<String> {
         let Some(rule) = link.spec.failover_rule else { return Some("the link has no rule".to_owned()) };
         let (primary, standby) = (&link.primary, link.standby());
-        if link.operation.is_some() || link.undecided || link.desired != DesiredState::Running {
-            return Some("the link is paused, is being switched, or waits for a decision".to_owned());
-        }
-        if !view.links_before(link).is_empty() || view.is_comparing(link) {
-            return Some("how much would be lost is not known".to_owned());
-        }
         let seen = |node: &NodeId, instance| self.reports.get(node)?.observations.get(instance).copied();
         if let Some((_, node)) = view.nodes.iter().find(|(id, _)| seen(id, primary) == Some(Observation::Answers)) {
             return Some(format!("{} still reaches {primary}", node.name));
@@ -50,11 +43,7 @@ impl Evidence<'_> {
         if !has_observer(view, link, voters().filter(agrees)) {
             return Some("no voter in a third region confirms it".to_owned());
         }
-        // The last known figure may be from before a queue was found to have lost messages.
-        let mut partitions = view.selected_streams_from(link, primary).flat_map(|stream| view.partitions_of(stream.id));
-        let is_known =
-            !partitions.any(|(_, partition)| partition.has_unknown_lag() && !partition.queue.phase.is_over());
-        let Some(loss) = self.loss.filter(|_| is_known) else {
+        let Some(loss) = self.loss else {
             return Some("how much would be lost is not known".to_owned());
         };
         if loss > Duration::from_secs(rule.maximum_loss_seconds.into()) {
@@ -68,9 +57,6 @@ impl Evidence<'_> {
 mod tests {
     use causeway_core::command::Command;
     use causeway_core::failover_rule::FailoverRule;
-    use causeway_core::fault::Fault;
-    use causeway_core::partition::RaisedFault;
-    use causeway_core::stream::LinkMember;
 
     use super::*;
     use causeway_test_support::two_streams::{Replica, name, with_a_link};
@@ -97,16 +83,7 @@ mod tests {
             }
         }
         let (loss, standstill) = (loss.map(Duration::from_secs), Duration::from_secs(standstill));
-        let evidence = Evidence { reports: &reports, loss, standstill };
-        let found = evidence.obstacle(&view, &link);
-        if found.is_none() {
-            let member = LinkMember { link: name("dr"), topic: "refunds".to_owned() };
-            view.streams.values_mut().for_each(|stream| stream.link = Some(member.clone()));
-            let raised = RaisedFault { fault: Fault::SourceDiverged { offset: 9 }, since: Default::default() };
-            view.partitions.values_mut().for_each(|partition| partition.fault = Some(raised.clone()));
-            assert!(evidence.obstacle(&view, &link).unwrap().contains("not known"), "a topic was created again");
-        }
-        found
+        Evidence { reports: &reports, loss, standstill }.obstacle(&view, &link)
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Results of this node's checks of links. Not committed.
 
+pub(crate) mod settings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
@@ -7,9 +9,8 @@ use causeway_core::ids::{LinkId, Timestamp};
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
+use self::settings::{Scope, Setting, Traffic};
 use crate::links::census::Censuses;
-use crate::settings::traffic::Traffic;
-use crate::settings::{Scope, Setting};
 
 /// Result for the topics of one link.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -24,6 +24,15 @@ pub(crate) fn silence(server: &impl Display) -> String {
     format!("{server} does not answer within {} s", REQUEST_TIMEOUT.as_secs())
 }
 
+/// Gives up requests at a deadline.
+pub(crate) async fn in_time<T>(
+    deadline: Instant,
+    read: impl Future<Output = Result<T, RequestError>>,
+) -> Result<T, RequestError> {
+    let late = |_| Err(RequestError::new(ErrorCode::TimedOut, "the brokers did not answer in time"));
+    timeout_at(deadline, read).await.unwrap_or_else(late)
+}
+
 /// True if an error of [`answering_brokers`] shows that the instance is away, and not that this node cannot ask it.
 pub(crate) fn is_silence(failure: &RequestError) -> bool {
     matches!(failure.code, ErrorCode::Unreachable | ErrorCode::TimedOut)

@@ -1,8 +1,9 @@
-//! Judges what remains at the old instance, and accounts for each topic and group. Pure.
+//! Lists the remainders at the old instance, asks the judge about each, and accounts for each topic and group. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use causeway_api::finding::MoveVerdict;
 use causeway_api::migration::{
     GroupAccount, MigrationAccount, Remainder, RemainderKind as Kind, TopicAccount, TopicOutcome,
 };
@@ -20,6 +21,7 @@ use super::finish::{Facts, Options};
 use super::obstacles::dead_letter_advice;
 use super::survey::{Topic, length};
 use super::waiting::{self, remainder};
+use crate::judge::{self, Finding, Judgement, Question, Streams, text};
 
 pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timestamp) -> MigrationAccount {
     let old = &options.old;
@@ -39,9 +41,20 @@ pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timest
     let names = |patterns: &[Pattern], name: Option<&String>| {
         name.is_some_and(|name| patterns.iter().any(|one| one.matches(name)))
     };
-    let (mut abandoned, mut remaining): (Vec<_>, Vec<_>) = found.into_iter().partition(|one| {
-        names(&options.abandon_topics, one.topic.as_ref()) || names(&options.abandon_groups, one.group.as_ref())
-    });
+    let (mut abandoned, mut remaining) = (Vec::new(), Vec::new());
+    let mut uncovered = Vec::from_iter(facts.old.uncovered.iter().cloned());
+    let of_links =
+        facts.of_links.iter().filter(|(_, one)| one.topic.as_ref().is_none_or(|name| facts.includes_topic(name)));
+    for (kind, one) in found.into_iter().map(|one| (row(one.kind), one)).chain(of_links.cloned()) {
+        let is_named =
+            names(&options.abandon_topics, one.topic.as_ref()) || names(&options.abandon_groups, one.group.as_ref());
+        match kind.verdict(Question::Finish) {
+            Some(MoveVerdict::NeedsForce) if is_named => abandoned.push(one),
+            Some(verdict) if verdict.stops() => remaining.push(one),
+            Some(_) => uncovered.push(one.message),
+            None => {}
+        }
+    }
     for broker in &facts.old.absent {
         let list = if names(&options.abandon_brokers, Some(broker)) { &mut abandoned } else { &mut remaining };
         let message = format!("the master of broker {broker} of {old} is away");
@@ -52,7 +65,6 @@ pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timest
     for (list, outcome) in [(&abandoned, TopicOutcome::Abandoned), (&remaining, TopicOutcome::Remaining)] {
         outcomes.extend(list.iter().filter_map(|one| Some((one.topic.clone()?, outcome))));
     }
-    let mut uncovered = Vec::from_iter(facts.old.uncovered.iter().cloned());
     uncovered.push("clients that are not connected now, and the offsets of broadcasting consumers".to_owned());
     uncovered.extend((!facts.others.is_empty()).then(|| "topics outside these links, and idle producers".to_owned()));
     MigrationAccount {
@@ -67,6 +79,44 @@ pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timest
         groups: facts.groups(),
         uncovered,
     }
+}
+
+/// The row of the judge's table that decides about a remainder.
+fn row(kind: Kind) -> judge::Kind {
+    match kind {
+        Kind::Unknown => judge::Kind::PrimaryUnknown,
+        Kind::NotSwitched => judge::Kind::Moving,
+        Kind::Delayed => judge::Kind::DelayedUnprotected,
+        Kind::Transaction => judge::Kind::TransactionsOpen,
+        Kind::Retry => judge::Kind::RetriesStay,
+        Kind::Backlog | Kind::DeadLetters => judge::Kind::SkipsNeverCopied,
+        Kind::Offsets => judge::Kind::SkipsUnsynced,
+        Kind::Client | Kind::Traffic => judge::Kind::ClientsAffected,
+    }
+}
+
+/// Findings of verification, one for each topic, so that each can be abandoned.
+pub(super) fn of_link(Judgement { facts, findings, .. }: &Judgement<'_>) -> Vec<(judge::Kind, Remainder)> {
+    let (view, mut found) = (facts.asker.whole, Vec::new());
+    for finding in findings {
+        let (streams, single): (_, fn(Streams) -> Finding) = match finding {
+            Finding::CopiesMissing(streams) => (streams, Finding::CopiesMissing),
+            Finding::CopiesDiffer(streams) => (streams, Finding::CopiesDiffer),
+            Finding::ComparisonInexact(streams) => (streams, Finding::ComparisonInexact),
+            _ => continue,
+        };
+        let specs = streams.names.iter().filter_map(|name| Some(&view.streams.get(name)?.spec));
+        for spec in specs.filter(|spec| spec.source.instance == *facts.from) {
+            let one = single(Streams { names: vec![spec.name.clone()], why: None });
+            let (message, advice) = text::of(&one, facts, Question::Finish);
+            let topic = Some(namespace::shown(view, facts.from.as_str(), &spec.source.topic));
+            found.push((
+                one.kind(),
+                Remainder { topic, ..remainder(Kind::Backlog, message, &advice.unwrap_or_default()) },
+            ));
+        }
+    }
+    found
 }
 
 impl Facts {
@@ -121,13 +171,29 @@ impl Facts {
             let lacking = topic.queues.iter().filter(|extent| {
                 known.offsets.contains_key(&extent.queue)
                     && self.copies_of(extent).any(|copied| !copied.offsets.is_empty())
-                    && !self.copies_of(extent).any(|copied| copied.groups.contains(group))
+                    && !self.copies_of(extent).any(|copied| copied.groups.contains_key(group))
             });
             let count = lacking.map(|extent| length(&known.unconsumed(extent))).sum();
             let messages = counted(count, "message");
             let message =
                 format!("group {group} has no offset among the copies of topic {name}, and could skip {messages}");
             let advice = "let a link sync the group and see `causeway link groups`, or use --abandon-group";
+            add(count, Some(group), remainder(Kind::Offsets, message, advice));
+            let passed = topic.queues.iter().filter_map(|extent| {
+                let unconsumed = known.unconsumed(extent);
+                let skipped = self.copies_of(extent).filter_map(|copied| {
+                    Some(length(
+                        &(unconsumed.start.max(copied.offsets.start)..unconsumed.end.min(*copied.groups.get(group)?)),
+                    ))
+                });
+                skipped.min()
+            });
+            let count = passed.sum();
+            let messages = counted(count, "message");
+            let message =
+                format!("group {group} is past the copies of {messages} of topic {name}, and may have skipped them");
+            let advice =
+                "if its consumers have read these copies, use --abandon-group; otherwise reset its offsets there";
             add(count, Some(group), remainder(Kind::Offsets, message, advice));
         }
         found
@@ -161,7 +227,7 @@ impl Facts {
                 backlog_messages: topics().map(|topic| group.backlog(topic)).sum(),
                 retry_messages: retries.get(name.as_str()).map_or(0, |retries| retries.messages),
                 continues_at: copies
-                    .filter(|copied| copied.groups.contains(name))
+                    .filter(|copied| copied.groups.contains_key(name))
                     .map(|copied| copied.instance.clone())
                     .collect(),
             }

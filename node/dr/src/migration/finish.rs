@@ -17,17 +17,19 @@ use causeway_runtime::group_names::is_kept;
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::account::account;
+use super::account::{account, of_link};
 use super::copies::{self, Copies};
 use super::progress::Progress;
 use super::survey::{Reader, Survey, is_plain};
-use crate::context::Context;
+use crate::context::{Asker, Context};
+use crate::judge::{Kind, judge};
 use crate::links::scope::all_topics_at;
 use crate::moves::draining::is_delivery;
+use crate::observe;
 
 /// Time for streams to reach the ends of their queues, in a full check and before a deletion.
-const PATIENCE: Duration = Duration::from_secs(10);
-const SHORT_PATIENCE: Duration = Duration::from_secs(2);
+const CATCH_UP: Duration = Duration::from_secs(10);
+const SHORT_CATCH_UP: Duration = Duration::from_secs(2);
 
 /// Longest delay of a link's deletion.
 const WARNING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,6 +65,8 @@ pub(super) struct Facts {
     /// Topics that a producer has just sent to, with the time at which they will have been quiet for long enough.
     pub quiet_at: BTreeMap<String, i64>,
     pub copies: Copies,
+    /// The judge's findings about the copies that links have made.
+    pub of_links: Vec<(Kind, Remainder)>,
 }
 
 /// Reads the old instance, and those that it is copied to.
@@ -75,7 +79,7 @@ pub async fn check(
     progress: &Progress,
 ) -> Result<MigrationAccount, RequestError> {
     let (at, mut facts) = (clock::now(), Facts::default());
-    read(context, options, progress, PATIENCE, &mut facts).await?;
+    read(context, options, progress, CATCH_UP, &mut facts).await?;
     Ok(account(&context.cluster.view(), options, &facts, at))
 }
 
@@ -83,7 +87,7 @@ async fn read(
     context: &Context,
     options: &Options,
     progress: &Progress,
-    patience: Duration,
+    catch_up: Duration,
     facts: &mut Facts,
 ) -> Result<(), RequestError> {
     let reader;
@@ -93,8 +97,19 @@ async fn read(
     reader.waiting(&mut facts.old).await;
     reader.queues(&mut facts.old, |topic| !facts.others.contains(topic)).await;
     facts.quiet_at = traffic(&reader, &mut facts.old, i64::from(options.quiet_seconds) * 1_000).await;
-    facts.copies = copies::read(context, &reader, &mut facts.old, patience).await;
+    facts.copies = copies::read(context, &reader, &mut facts.old, catch_up).await;
+    facts.of_links = of_links(context, &options.old);
     Ok(())
+}
+
+/// Findings about the copies of the links at an instance, one for each topic.
+fn of_links(context: &Context, old: &Name) -> Vec<(Kind, Remainder)> {
+    let (view, mut found) = (context.cluster.view(), Vec::new());
+    for link in view.links.values().filter(|link| link.has(old)) {
+        let known = observe::Facts::in_memory(context, Asker::now(&view, &view, true), link);
+        found.extend(of_link(&judge(observe::Facts { from: old, ..known })));
+    }
+    found
 }
 
 fn others(view: &State, Options { old, links, .. }: &Options, survey: &Survey) -> BTreeSet<String> {
@@ -153,7 +168,7 @@ async fn warnings_at(context: &Context, link: &Link, old: &Name, sees_everything
     use RemainderKind::{Backlog, DeadLetters, Delayed, NotSwitched, Offsets};
     let (options, mut facts) = (Options::new(old.clone(), vec![link.spec.name.clone()]), Facts::default());
     let read =
-        timeout(WARNING_TIMEOUT, read(context, &options, &Progress::default(), SHORT_PATIENCE, &mut facts)).await;
+        timeout(WARNING_TIMEOUT, read(context, &options, &Progress::default(), SHORT_CATCH_UP, &mut facts)).await;
     let failure = match read {
         Ok(read) => read.err().map(|error| error.why),
         Err(_) => Some(format!("the check took longer than {} s", WARNING_TIMEOUT.as_secs())),

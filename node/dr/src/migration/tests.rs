@@ -148,14 +148,16 @@ fn nothing_is_called_unused_or_finished_while_a_broker_is_away() {
 
 #[test]
 fn a_backlog_remains_unless_it_is_copied_and_its_group_is_there() {
-    let judged = |offsets: Range<i64>, parked: &[i64], group: &str| {
-        let (parked, groups) = (parked.iter().copied().collect(), [group.to_owned()].into());
+    let judged_at = |offsets: Range<i64>, parked: &[i64], group: &str, next| {
+        let (parked, groups) = (parked.iter().copied().collect(), [(group.to_owned(), next)].into());
         let copied = Copied { instance: name("new"), topic: "t".to_owned(), offsets, parked, has_rules: false, groups };
         let copies = [(queue("t"), [(StreamId(1), copied)].into())].into();
         let facts = finish::Facts { old: survey(&[("t", 50)], &[("g", "t", 20)]), copies, ..finish::Facts::default() };
         let found = account(&with_a_link(), &finish::Options::new(name("old"), Vec::new()), &facts, NOW);
         found.remaining.first().map_or(Ok(found.topics[0].outcome), |one| Err((one.kind, one.count.unwrap())))
     };
+    assert_eq!(judged_at(0..50, &[], "g", 35), Err((RemainderKind::Offsets, 15)), "somebody has moved the group");
+    let judged = |offsets, parked, group| judged_at(offsets, parked, group, 20);
     assert_eq!(judged(0..60, &[], "g"), Ok(TopicOutcome::Copied));
     assert_eq!(judged(20..50, &[], "g"), Ok(TopicOutcome::Consumed));
     assert_eq!(judged(0..45, &[], "g"), Err((RemainderKind::Backlog, 5)));
@@ -176,4 +178,23 @@ fn a_wave_waits_for_its_own_retries_and_for_messages_of_unknown_topics() {
     let remaining = Vec::from_iter(found.remaining.iter().map(|one| (one.kind, one.count.unwrap())));
     assert_eq!(remaining, [(RemainderKind::Delayed, 1), (RemainderKind::Retry, 3)]);
     assert_eq!(found.until, Some(Timestamp(7)));
+}
+
+#[test]
+fn a_missing_copy_stops_the_switchover_and_the_finish_alike() {
+    use crate::judge::tests::{differences, sound, state};
+    use crate::moves::plan::Move;
+
+    let view = state();
+    let mut known = sound(&view);
+    differences(&mut known)[0] = 1;
+    let kind = causeway_core::operation::OperationKind::Switchover;
+    let switchover = Move { kind, consent: Default::default(), judgement: crate::judge::judge(known) };
+    assert!(switchover.expect_allowed(false).unwrap_err().why.contains("missing or changed copies in dr.refunds"));
+    assert_eq!((switchover.expect_allowed(true), switchover.lost_seconds()), (Ok(()), None));
+    let facts = finish::Facts { of_links: super::account::of_link(&switchover.judgement), ..finish::Facts::default() };
+    let mut options = finish::Options::new(name("old"), Vec::new());
+    assert!(!account(&view, &options, &facts, NOW).finished);
+    options.abandon_topics.push("refunds".parse().unwrap());
+    assert!(account(&view, &options, &facts, NOW).finished);
 }

@@ -20,7 +20,7 @@ use causeway_runtime::telemetry::{Series, names};
 use super::results::{LinkMonitor, Measurement};
 use crate::context::acts;
 use crate::links::board::LinkBoard;
-use crate::readiness::objective::{Loss, protects};
+use crate::loss::{Loss, protects};
 use crate::summary::by_link;
 
 /// Maximum number of consumer groups of a link with a series of their own.
@@ -86,9 +86,9 @@ fn committed(page: &mut dyn Series, own: Own<'_>, link: &Link) {
 }
 
 fn copying(page: &mut dyn Series, own: Own<'_>, link: &Link, streams: &[StreamSurvey<'_>], now: Timestamp) {
-    let Loss { rpo_seconds, lag_messages } = Loss::of(link, streams, now);
+    let Loss { rpo_seconds, not_copied, .. } = Loss::of(link, streams, now);
     page.add(&names::LINK_RPO, &[own], rpo_seconds);
-    page.add(&names::LINK_LAG, &[own], lag_messages.map(approximate));
+    page.add(&names::LINK_LAG, &[own], not_copied.map(approximate));
     for (state, word) in STATES {
         let count = streams.iter().filter(|stream| stream.condition.state == state).count();
         page.value(&names::LINK_STREAMS, &[own, ("state", word)], number(count));

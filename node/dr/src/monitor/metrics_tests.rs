@@ -14,9 +14,17 @@ use crate::settings::Scope;
 
 /// Result of a check that found one warning.
 pub(crate) fn measured(link: &Link, began: Instant) -> Measurement {
-    let check =
-        Check { subject: "rehearsal".to_owned(), verdict: Verdict::AtRisk, message: String::new(), advice: None };
+    let check = Check {
+        subject: "rehearsal".to_owned(),
+        verdict: Verdict::AtRisk,
+        message: String::new(),
+        advice: None,
+        kind: None,
+        cause: None,
+    };
     let readiness = Readiness {
+        findings: Vec::new(),
+        loss: Default::default(),
         link: link.spec.name.clone(),
         at: NOW,
         primary: link.primary.clone(),
@@ -75,6 +83,7 @@ impl Scene {
 
     fn note_groups(&self, groups: &[Option<u64>], missing: &[&str]) {
         let group = |(place, repeated_messages): (usize, &Option<u64>)| GroupView {
+            skipped_messages: None,
             name: format!("g{place}"),
             home: None,
             queues: 1,

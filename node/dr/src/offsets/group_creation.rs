@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::links::group_settings::{is_closed, retry_queues};
 use crate::offsets::groups::Ends;
-use crate::settings::groups::{is_closed, retry_queues};
 
 /// Number of groups created concurrently, and of those that take a request each.
 const CONCURRENCY: usize = 128;

@@ -78,6 +78,27 @@ fn allowed(right: &str, possible: &[&str]) -> BTreeSet<String> {
     actions.iter().filter(|action| possible.contains(action)).map(|action| (*action).to_owned()).collect()
 }
 
+/// True if an account may `Pub` or `Sub` on a resource such as `Topic:orders`.
+pub(super) fn allows(account: &Account, action: &str, resource: &str) -> bool {
+    fn right<'a>(listed: &'a [String], wanted: &str) -> Option<&'a str> {
+        listed
+            .iter()
+            .rev()
+            .filter_map(|text| name_and_right(text))
+            .find(|(name, _)| *name == wanted)
+            .map(|found| found.1)
+    }
+    let Account { topic_rights: topics, group_rights: groups, .. } = account;
+    let (own, default) = match resource.split_once(':').unwrap_or_default() {
+        ("Group", name) => {
+            (right(topics, &[RETRY, name].concat()).or(right(groups, name)), &account.default_group_right)
+        }
+        (_, name) => (right(topics, name), &account.default_topic_right),
+    };
+    account.is_admin && topics.is_empty() && groups.is_empty()
+        || !allowed(own.or(default.as_deref()).unwrap_or_default(), &[action]).is_empty()
+}
+
 /// False for a name such as `orders*`, which matches nothing in 1.0 and is a pattern in 2.0.
 fn is_literal(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte))

@@ -12,11 +12,11 @@ use causeway_rocketmq::{Error, TopicSettings};
 use futures::StreamExt as _;
 use serde_json::Value;
 
+use crate::links::group_settings::{RETRY_QUEUES, retry_queues};
 use crate::offsets::groups::Ends;
 use crate::offsets::write::moving_groups;
 use crate::settings::access;
 use crate::settings::access::AccessChange;
-use crate::settings::groups::{RETRY_QUEUES, retry_queues};
 use crate::settings::topics::value_of;
 use crate::settings::{Difference, DriftReport, Remedy, Setting};
 

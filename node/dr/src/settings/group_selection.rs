@@ -11,9 +11,10 @@ use causeway_rocketmq::Client;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 use serde_json::Value;
 
+use crate::links::group_settings::is_closed;
 use crate::offsets::groups::Ends;
 use crate::offsets::stream_groups::named_at;
-use crate::settings::groups::{self, is_closed};
+use crate::settings::groups;
 use crate::settings::{Difference, GroupTables, Remedy, unreported};
 
 /// Full names of the topics in which each group has offsets.

@@ -3,14 +3,9 @@
 use causeway_api::drift::Kind;
 use serde_json::Value;
 
+use crate::links::group_settings::{MAY_CONSUME, RETRY_QUEUES};
 use crate::settings::align::Change;
 use crate::settings::{Difference, Remedy, Setting, absence};
-
-/// Number of queues over which brokers spread the retries of a group.
-pub(super) const RETRY_QUEUES: &str = "retryQueueNums";
-
-/// False if brokers refuse the consumers of a group.
-const MAY_CONSUME: &str = "consumeEnable";
 
 /// Settings that brokers and proxies use, with the consequence of a difference. The others concern a single broker or
 /// are unused.
@@ -67,24 +62,12 @@ fn reported(value: &Value) -> Value {
     }
 }
 
-/// True if a group is closed to consumers.
-#[must_use]
-pub fn is_closed(settings: &Value) -> bool {
-    settings.get(MAY_CONSUME) == Some(&Value::Bool(false))
-}
-
-/// Number of queues that the group's retry topic needs.
-#[must_use]
-pub fn retry_queues(settings: &Value) -> u32 {
-    let queues = settings.get(RETRY_QUEUES).and_then(Value::as_u64).and_then(|queues| u32::try_from(queues).ok());
-    queues.unwrap_or(1).max(1)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::links::group_settings::retry_queues;
 
     fn found(primary: &Value, standby: &[Option<&Value>]) -> Vec<String> {
         let standby: Vec<_> = ["a", "b"].into_iter().zip(standby.iter().copied()).collect();

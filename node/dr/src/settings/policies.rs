@@ -64,7 +64,7 @@ impl RightsPair<'_> {
         };
         let only_there: BTreeMap<Key<'_>, &AccessEntry> = others.filter(is_only_there).collect();
         found.extend(only_there.into_iter().map(|(key, entry)| {
-            let stays = Remedy::by_hand("it stays: if it is not meant to be, mqadmin deleteAcl");
+            let stays = Remedy::by_hand("it stays: if the primary should have it too, mqadmin updateAcl there");
             self.difference(key, (NONE, &reported(entry)), "it is another thing to be this user there", stays)
         }));
         found

@@ -3,8 +3,7 @@
 //! Each check samples the messages since the last one, and the node remembers the kinds that it has seen.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_api::drift::Kind;
@@ -15,10 +14,11 @@ use causeway_replication::message_kinds::{
     ALLOWS_MIXED, Kinds, MIXED, needed_type, sample_queues, takes, unsampled, waiting_kinds,
 };
 use causeway_replication::message_types::{MESSAGE_TYPE, is_by_priority};
-use causeway_rocketmq::{BrokerSettings, Client, Error, Queue, TopicSettings, TopicTable};
+use causeway_rocketmq::{BrokerSettings, Client, Error, TopicSettings, TopicTable};
 use futures::StreamExt as _;
 use tokio::time::{Instant, timeout};
 
+use crate::links::board::settings::{Seen, Traffic};
 use crate::offsets::groups::Ends;
 use crate::settings::align::Change;
 use crate::settings::topics::value_of;
@@ -29,17 +29,6 @@ use crate::text::named;
 const TIME_LIMIT: Duration = Duration::from_secs(4);
 
 type Tables = BTreeMap<Arc<str>, TopicTable>;
-
-#[derive(Debug, Default)]
-struct Seen {
-    kinds: Kinds,
-    offsets: Vec<(Queue, Range<i64>)>,
-    sampled: Option<Instant>,
-}
-
-/// Kinds of messages that this node has seen.
-#[derive(Debug, Default)]
-pub(crate) struct Traffic(Mutex<BTreeMap<StreamId, Seen>>);
 
 /// A topic at both instances.
 struct Topic<'a> {
@@ -72,19 +61,6 @@ enum Typed {
 }
 
 impl Traffic {
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<StreamId, Seen>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Drops deleted streams.
-    pub(crate) fn keep_current(&self, view: &State) {
-        let mut seen = self.seen();
-        if !seen.is_empty() {
-            let ids: BTreeSet<StreamId> = view.streams.values().map(|stream| stream.id).collect();
-            seen.retain(|id, _| ids.contains(id));
-        }
-    }
-
     pub(super) async fn differences(&self, ends: &Ends, view: &State, link: &Link, read: Read<'_>) -> Vec<Difference> {
         let has_types = |tables: &Tables| tables.values().all(|table| table.knows_attributes);
         let allowed = read.standby_brokers.iter().map(|broker| broker.get(ALLOWS_MIXED).is_some_and(|is| is == "true"));

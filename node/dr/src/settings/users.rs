@@ -27,8 +27,10 @@ impl UserPair<'_> {
     pub fn differences(&self) -> Vec<Difference> {
         let Some(here) = self.primary else {
             // Causeway's own user is only needed at the standby.
-            let why = "it may do something there that it may not at the primary";
-            let stays = Remedy::by_hand("it stays: if nobody needs it, mqadmin deleteUser");
+            let why = "only the standby has it, so the primary refuses its clients";
+            let stays = Remedy::by_hand(
+                "it stays: if applications sign with it, create it at the primary with mqadmin createUser",
+            );
             let found = (!self.is_own).then(|| self.difference("exists", ("false", "true"), why, stays));
             return found.into_iter().collect();
         };

@@ -1,116 +1,96 @@
-//! Finds out what an operation would do to each link of a site.
-//!
-//! An instance that does not answer is asked once, however many links use it.
+//! Folds the plans of a site's links into one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use causeway_api::site::LinkPreview;
+use causeway_api::site::{LinkPreview, SitePlan, SitePreview};
+use causeway_core::command::Command;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
-use causeway_core::site::{MoveAction, MoveState, Obstacle};
+use causeway_core::site::{MoveAction, MoveState, Site};
 use causeway_core::state::State;
-use futures::StreamExt as _;
-use futures::future::join_all;
-use tokio::time::sleep;
+use causeway_replication::request_error::RequestError;
 
+use super::links_of;
 use crate::context::{Asker, Committer, Context};
-use crate::links::liveness::answering_brokers;
-use crate::plan::failover::{Standby, copy_back, loss, objection};
-use crate::plan::{silent_brokers, switchover};
-use crate::summary::surveys;
-use crate::text::joined;
+use crate::judge::{Consent, Kind};
+use crate::moves::deadline;
+use crate::moves::plan::switchover::{handed_over, reason_to_wait, waits_because};
+use crate::moves::plan::{Move, failover, known_skips, refusal, with_advice};
+use crate::text::counted;
 
-/// Number of links whose topics are read concurrently.
-const CONCURRENCY: usize = 8;
-
-/// Time after which a failover goes on without the remaining proofs.
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(15);
+/// Signs that a site is not lost. They stop its whole failover; other findings block only their link.
+const ALIVE: [Kind; 3] = [Kind::PrimaryAnswers, Kind::PrimaryBrokersAway, Kind::OriginAnswers];
 
 /// Expected results for some links.
 #[derive(Debug, Default)]
-pub struct Findings {
+pub struct LinkPlans {
     pub links: BTreeMap<Name, LinkPreview>,
-    /// Links whose new primary does not answer.
-    pub unreachable: BTreeSet<Name>,
-    /// Links whose standby has open topics, and that have to copy back from their start.
-    open: BTreeSet<Name>,
+    /// Links that the judge stops. The state machine finds the obstacles of other blocked links itself.
+    pub stopped: BTreeSet<Name>,
     /// Objections to leaving instances that answer.
-    alive: BTreeSet<String>,
-    /// Reason why a switchover has to wait for all producers.
-    pub reason_to_wait: Option<String>,
-    /// Warnings of the links' checks.
-    pub warnings: BTreeSet<String>,
+    pub alive: BTreeSet<String>,
+    /// Commands that have to precede a failover.
+    preparations: Vec<Command>,
+    reason_to_wait: Option<String>,
+    /// Warnings and side effects. Links between the same instances have many in common.
+    remarks: BTreeSet<String>,
 }
 
-impl Findings {
+impl LinkPlans {
     /// Examines links, each with its new primary.
-    pub async fn of(context: &Context, asker: Asker<'_>, kind: OperationKind, moves: &[(&Link, &Name)]) -> Self {
-        let view = asker.view;
-        let instances: BTreeSet<&Name> = moves.iter().flat_map(|(link, _)| [&link.primary, link.standby()]).collect();
-        let probes = instances
-            .into_iter()
-            .map(|name| async move { Some((name, answering_brokers(&context.instances, view, name).await.ok()?)) });
-        let answering: BTreeMap<&Name, _> = join_all(probes).await.into_iter().flatten().collect();
-        let begins = |(link, to): &&(&Link, &Name)| {
-            matches!(view.move_action(link, kind, to), Ok(MoveAction::Begin)) && answering.contains_key(to)
-        };
-        let beginning = |wanted| moves.iter().filter(begins).filter(move |_| kind == wanted).map(|(link, _)| *link);
-        let proofs = futures::stream::iter(beginning(OperationKind::Failover))
-            .map(|link| async { (link.id, Standby::of(context, view, link).await) });
-        let proofs: BTreeMap<_, _> =
-            proofs.buffer_unordered(CONCURRENCY).take_until(sleep(FAILOVER_TIMEOUT)).collect().await;
-        let switching = beginning(OperationKind::Switchover).filter(|link| answering.contains_key(&link.primary));
-        let checks = futures::stream::iter(switching)
-            .map(|link| async { (link.id, switchover::Findings::of(context, asker, link).await) });
-        let mut checks: BTreeMap<_, _> = checks.buffer_unordered(CONCURRENCY).collect().await;
-        let (mut findings, mut surveys) = (Self::default(), surveys(context, view));
+    pub async fn of(
+        context: &Context,
+        asker: Asker<'_>,
+        kind: OperationKind,
+        consent: Consent,
+        moves: &[(&Link, &Name)],
+    ) -> Self {
+        let (mut plans, mut beginning) = (Self::default(), Vec::new());
         for (link, to) in moves {
-            let (name, from) = (&link.spec.name, &link.primary);
-            let silent = |at| Some(silent_brokers(view, link, at, answering.get(at)?));
-            let (mut why, mut lost_seconds) = (None, None);
-            let state = match view.move_action(link, kind, to) {
-                Ok(MoveAction::Stay) => Ok(MoveState::AlreadyThere),
-                Ok(MoveAction::Join | MoveAction::TurnBack) => Ok(MoveState::Moved),
-                Ok(MoveAction::Begin) if !answering.contains_key(to) => {
-                    findings.unreachable.insert(name.clone());
-                    Err(Obstacle::NoAnswer((*to).clone()).to_string())
+            let (state, why) = match asker.whole.move_action(link, kind, to) {
+                Ok(MoveAction::Stay) => (MoveState::AlreadyThere, None),
+                Ok(MoveAction::Join | MoveAction::TurnBack) => (MoveState::Moved, None),
+                Err(obstacle) => (MoveState::Blocked, Some(obstacle.to_string())),
+                Ok(MoveAction::Begin) => {
+                    beginning.push(*link);
+                    continue;
                 }
-                Ok(MoveAction::Begin) if kind == OperationKind::Failover => {
-                    let standby = proofs.get(&link.id).unwrap_or(&Standby(None));
-                    findings.open.extend((standby.was_open(link) != Some(false)).then(|| name.clone()));
-                    findings.alive.extend(silent(from).map(|silent| objection(from, &silent)));
-                    findings.warnings.extend(standby.warnings(link));
-                    lost_seconds = loss(context, view, link, &surveys.remove(name).unwrap_or_default()).0;
-                    why = silent(to).filter(|silent| !silent.is_empty()).map(|silent| {
-                        format!("{to} would be opened to producers, but {} only when it answers again", joined(&silent))
-                    });
-                    Ok(MoveState::Moved)
-                }
-                Ok(MoveAction::Begin) => match checks.remove(&link.id) {
-                    None => Err(Obstacle::NoAnswer(from.clone()).to_string()),
-                    Some(Err(failure)) => Err(failure.why),
-                    Some(Ok(checked)) => {
-                        findings.reason_to_wait = findings.reason_to_wait.or(checked.reason_to_wait);
-                        findings.warnings.extend(checked.warnings);
-                        (why, lost_seconds) = (checked.delays.into_iter().next(), checked.is_whole.then_some(0));
-                        Ok(MoveState::Moved)
-                    }
-                },
-                Err(obstacle) => Err(obstacle.to_string()),
             };
-            let why = state.clone().err().or(why);
-            let (state, topics) = (state.unwrap_or(MoveState::Blocked), topics(view, link));
-            findings.links.insert(name.clone(), LinkPreview { link: name.clone(), topics, state, why, lost_seconds });
+            plans.links.insert(link.spec.name.clone(), LinkPreview { why, ..plain(asker.view, link, state) });
         }
-        findings
+        let moves = Move::all(context, asker, &beginning, kind, consent).await;
+        let skipped = known_skips(&moves);
+        moves.iter().for_each(|one| plans.add(one, skipped));
+        plans
     }
 
-    /// Commits what has to precede the failover of links whose standby is open.
-    pub async fn prepare<C: Committer>(&self, committer: &C, view: &State) -> Result<(), C::Error> {
-        for command in self.open.iter().filter_map(|link| copy_back(view, link)) {
-            committer.commit(command).await?;
+    /// `skipped` is the number of messages that the groups of all links would skip.
+    fn add(&mut self, one: &Move<'_>, skipped: u64) {
+        let (facts, name, findings) = (&one.judgement.facts, &one.link().spec.name, one.findings());
+        let is_failover = one.kind == OperationKind::Failover;
+        let mut shown = plain(facts.asker.view, one.link(), MoveState::Moved);
+        if one.objections().any(|finding| !(is_failover && ALIVE.contains(&finding.kind()))) {
+            (shown.state, shown.why) = (MoveState::Blocked, Some(refusal(&findings, skipped)));
+            self.stopped.insert(name.clone());
+        } else {
+            (shown.why, shown.lost_seconds) = (failover::opened_in_part(facts), one.lost_seconds());
+            self.alive.extend(one.objections().next().map(|_| refusal(&findings, skipped)));
+            let warnings = findings.iter().filter(|finding| !finding.verdict.stops());
+            self.remarks.extend(warnings.map(|finding| format!("warning: {}", with_advice(finding))));
+            self.remarks.extend(one.side_effects());
+            self.preparations.extend(failover::copy_back(facts).filter(|_| is_failover));
+        }
+        if !is_failover && self.reason_to_wait.is_none() {
+            self.reason_to_wait = reason_to_wait(facts);
+        }
+        self.links.insert(name.clone(), LinkPreview { findings, loss: one.judgement.shown_loss(), ..shown });
+    }
+
+    /// Commits the commands that have to precede the operation.
+    pub async fn prepare<C: Committer>(&self, committer: &C) -> Result<(), C::Error> {
+        for command in &self.preparations {
+            committer.commit(command.clone()).await?;
         }
         Ok(())
     }
@@ -120,14 +100,79 @@ impl Findings {
         let blocked = self.links.values().filter(|link| link.state == MoveState::Blocked);
         blocked.filter_map(|LinkPreview { link, why, .. }| Some(format!("link {link} is blocked: {}", why.as_ref()?)))
     }
-
-    /// One sentence for each instance that a failover would leave although it answers.
-    pub fn alive(&self) -> impl Iterator<Item = String> {
-        self.alive.iter().cloned()
-    }
 }
 
-/// Number of topics that a link copies from its source.
-pub fn topics(view: &State, link: &Link) -> usize {
-    view.selected_streams_from(link, &link.spec.source).count()
+fn plain(view: &State, link: &Link, state: MoveState) -> LinkPreview {
+    let topics = view.selected_streams_from(link, &link.spec.source).count();
+    let (why, lost_seconds, findings, loss) = Default::default();
+    LinkPreview { link: link.spec.name.clone(), topics, state, why, lost_seconds, findings, loss }
+}
+
+/// Examines all links that a plan does not skip. With `chooses_wait`, it waits only if a client needs that.
+///
+/// # Errors
+/// [`RequestError`] if its deadline cannot be kept.
+pub async fn preview(
+    context: &Context,
+    asker: Asker<'_>,
+    site: &Site,
+    mut plan: SitePlan,
+    chooses_wait: bool,
+) -> Result<(SitePreview, LinkPlans), RequestError> {
+    let (view, is_switchover) = (asker.view, plan.kind == OperationKind::Switchover);
+    let included = links_of(view, site).filter(|(_, link)| !plan.skip.contains(&link.spec.name));
+    let moves = Vec::from_iter(included.map(|(_, link)| (link, site.spec.instance(link, plan.to))));
+    let consent = Consent { force: plan.force, skipped: plan.accept_skipped.unwrap_or(0) };
+    let plans = LinkPlans::of(context, asker, plan.kind, consent, &moves).await;
+    if chooses_wait && is_switchover && plans.reason_to_wait.is_none() {
+        plan.route_seconds = 0;
+    }
+    if is_switchover {
+        let links = moves.iter().map(|(link, _)| *link);
+        plan.deadline_seconds = deadline::choose(view, links, plan.route_seconds, plan.deadline_seconds)?;
+    }
+    let links = Vec::from_iter(links_of(view, site).map(|(_, link)| {
+        plans.links.get(&link.spec.name).cloned().unwrap_or_else(|| plain(view, link, MoveState::Skipped))
+    }));
+    let moves_any = links.iter().any(|link| link.state == MoveState::Moved);
+    let busy = view.expect_idle_site(&plan.site).err().filter(|_| is_switchover);
+    let mut warnings = Vec::from_iter(busy.map(|refusal| refusal.to_string()));
+    // In an emergency, one link must not keep the others from moving.
+    warnings.extend(plans.blocked().filter(|_| is_switchover || !moves_any));
+    warnings.extend(plans.alive.iter().cloned());
+    if warnings.is_empty() && !moves_any {
+        warnings.push(format!("no link of site {} has to move", plan.site));
+    }
+    let mut effects = Vec::new();
+    if moves_any {
+        effects = steps(site, &plan, &links, plans.reason_to_wait.is_some());
+        effects.extend(plans.reason_to_wait.clone().map(|why| if chooses_wait { waits_because(&why) } else { why }));
+        effects.extend(plan.deadline_seconds.filter(|_| is_switchover).map(deadline::effect));
+        effects.extend(plans.remarks.iter().cloned());
+    }
+    Ok((SitePreview { plan, links, warnings, effects }, plans))
+}
+
+fn steps(site: &Site, plan: &SitePlan, links: &[LinkPreview], has_to_wait: bool) -> Vec<String> {
+    let moving = || links.iter().filter(|link| link.state == MoveState::Moved);
+    let topics = counted(moving().map(|link| link.topics).sum::<usize>(), "topic");
+    let mut effects = vec![format!("{} with {topics} would move, stage by stage", counted(moving().count(), "link"))];
+    match (plan.kind, plan.route_seconds) {
+        (OperationKind::Switchover, 0) if !has_to_wait => effects.push(handed_over()),
+        (OperationKind::Switchover, seconds) => {
+            effects.push(format!("each link would wait {seconds} s for producers, and until everything is copied"));
+            effects.push("until then its producers cannot send; later stages keep running".to_owned());
+        }
+        (OperationKind::Failover, _) => {
+            effects.push(match moving().try_fold(0, |most, link| Some(link.lost_seconds?.max(most))) {
+                Some(seconds) => {
+                    format!("messages of the last {seconds} s would be lost, or come back with their instance")
+                }
+                None => "how much would be lost is not known".to_owned(),
+            });
+            effects.push(format!("a stage would hold up the next one for at most {} s", plan.stage_seconds));
+            effects.extend(site.current().map(|_| "this would replace the operation that is in progress".to_owned()));
+        }
+    }
+    effects
 }

@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(100);
 /// Checks the links.
 pub async fn assess(context: &Context, asker: Asker<'_>, site: &Site) -> SiteReadiness {
     let links = futures::stream::iter(links_of(asker.view, site));
-    let checks = links.map(|(_, link)| async { readiness::assess(context, asker, link).await.readiness });
+    let checks = links.map(|(_, link)| readiness::assess(context, asker, link));
     let checked = checks.buffer_unordered(CONCURRENCY).take_until(sleep(TIMEOUT));
     summed(&site.spec, checked.map(|link| (link.link.clone(), link)).collect().await)
 }
@@ -66,6 +66,8 @@ mod tests {
                 rto_seconds: Some(seconds),
                 checks: Vec::new(),
                 uncovered: Vec::new(),
+                findings: Vec::new(),
+                loss: Default::default(),
             };
             (name(link), readiness)
         };

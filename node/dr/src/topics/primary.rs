@@ -19,7 +19,6 @@ use tokio::time::timeout;
 use crate::links::routes::{Routes, Tables};
 use crate::links::scope::topics_at;
 use crate::links::{CONCURRENCY, client_with_masters};
-use crate::text::{counted, named};
 use crate::topics;
 
 /// A lost primary must not hold up the other checks.
@@ -51,15 +50,6 @@ impl Primary {
     #[must_use]
     pub fn uncounted(&self) -> u64 {
         self.unread.values().map(|unread| unread.unknown).fold(0, u64::saturating_add)
-    }
-
-    /// Names the messages that cannot be copied until an operator acts.
-    #[must_use]
-    pub fn unreadable(&self) -> Option<String> {
-        let found = || self.unread.iter().filter(|(_, unread)| unread.unreadable > 0);
-        let messages = found().map(|(_, unread)| unread.unreadable).reduce(u64::saturating_add)?;
-        let (topics, messages) = (named(found().map(|(topic, _)| topic)), counted(messages, "message"));
-        Some(format!("queues of {topics} cannot be read, and hold {messages} without a copy"))
     }
 }
 

@@ -125,6 +125,9 @@ pub enum LinkCommand {
         /// keeps them from sending there until producers are to come back
         #[arg(long, value_name = "USERS", default_value = "", hide_default_value = true)]
         fence_users: String,
+        /// Accepted risks.
+        #[command(flatten)]
+        consent: Consent,
         /// Do not stay to show how far it is
         #[arg(long)]
         no_wait: bool,
@@ -375,4 +378,24 @@ pub struct SelectionOptions {
     /// Description of the link
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
+}
+
+/// Risks of a move that the operator accepts.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct Consent {
+    /// Start despite the problems for which the dry run names this flag
+    #[arg(long)]
+    pub force: bool,
+    /// Start a switchover although consumer groups would skip up to this number of messages
+    #[arg(long, value_name = "MESSAGES")]
+    pub accept_skipped: Option<u64>,
+}
+
+impl Consent {
+    /// Parameters to append to a query. None without flags, because earlier releases refuse them.
+    #[must_use]
+    pub fn query(self) -> String {
+        let skipped = self.accept_skipped.map(|count| format!("&accept_skipped={count}")).unwrap_or_default();
+        [if self.force { "&force=true" } else { "" }, &skipped].concat()
+    }
 }

@@ -6,6 +6,7 @@ use causeway_api::site::USUAL_STAGE_SECONDS;
 use clap::{Args, Subcommand};
 
 use crate::cli::args::Change;
+use crate::cli::args::link::Consent;
 use crate::cli::parse;
 
 /// Sites.
@@ -66,9 +67,9 @@ pub enum SiteCommand {
         /// Only this link; repeatable. Without it, all blocked links
         #[arg(long = "link", value_name = "LINK")]
         links: Vec<String>,
-        /// Also where the instance that is left still answers; what was not copied from it yet is missing
-        #[arg(long)]
-        force: bool,
+        /// Accepted risks.
+        #[command(flatten)]
+        consent: Consent,
         /// Options of a change that is followed.
         #[command(flatten)]
         followed: Followed,
@@ -146,6 +147,9 @@ pub struct SiteSwitchover {
     /// Options of every operation.
     #[command(flatten)]
     pub options: MoveOptions,
+    /// Accepted risks.
+    #[command(flatten)]
+    pub consent: Consent,
 }
 
 /// Options of every operation of a site.

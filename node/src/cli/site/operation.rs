@@ -34,7 +34,7 @@ const PLAN_MODE: u32 = 0o644;
 pub(super) fn switchover(session: &mut Session, to: Side, arguments: &SiteSwitchover) -> Result<Exit, Failure> {
     let wait = arguments.route_seconds.map(|seconds| format!("route_seconds={seconds}")).unwrap_or_default();
     let deadline = arguments.deadline_seconds.map(|seconds| format!("&deadline_seconds={seconds}")).unwrap_or_default();
-    begin(session, &format!("switchover?{wait}{deadline}"), to, &arguments.options)
+    begin(session, &format!("switchover?{wait}{deadline}{}", arguments.consent.query()), to, &arguments.options)
 }
 
 /// Starts, previews or saves an operation. `request` is its verb with the start of its query.

@@ -157,6 +157,10 @@ fn summary(screen: &mut Screen, operation: &SiteOperationView) {
 }
 
 pub(super) fn preview(screen: &mut Screen, SitePreview { plan, links, warnings, effects }: &SitePreview) {
+    if warnings.is_empty() {
+        screen.line("it would start");
+    }
+    warnings.iter().for_each(|warning| screen.line(format!("it would be refused now: {warning}")));
     screen.line(format!("{}: {}, planned by {}", plan.site, title(plan.kind, plan.to), plan.planned_by));
     let mut table = Table::new(vec![
         Column::right("STAGE"),
@@ -183,7 +187,6 @@ pub(super) fn preview(screen: &mut Screen, SitePreview { plan, links, warnings, 
     }
     screen.table(&table);
     effects.iter().for_each(|effect| screen.line(effect));
-    warnings.iter().for_each(|warning| screen.line(format!("it would be refused now: {warning}")));
 }
 
 pub(super) fn readiness(screen: &mut Screen, readiness: &SiteReadiness) {
@@ -206,7 +209,11 @@ pub(super) fn readiness(screen: &mut Screen, readiness: &SiteReadiness) {
         Column::left("WHY").wrapped(),
     ]);
     for link in links {
-        let worst = link.checks.iter().find(|check| check.verdict == link.verdict && check.verdict != Verdict::Ready);
+        let worst = link
+            .checks
+            .iter()
+            .filter(|check| check.cause.is_none())
+            .find(|check| check.verdict == link.verdict && check.verdict != Verdict::Ready);
         // Other warnings must not hide this one, which the figures do not show.
         let buses = link.checks.iter().find(|check| check.subject == "buses" && Some(*check) != worst);
         let why: Vec<&str> = worst.into_iter().chain(buses).map(|check| check.message.as_str()).collect();

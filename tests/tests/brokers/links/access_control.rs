@@ -155,6 +155,17 @@ fn expect_safe_from_another_team(fixture: &mut Fixture) {
     fixture.run(&["link", "delete", "payments-dr"]);
 }
 
+/// No switchover starts while the standby lacks the users of applications.
+fn expect_users_at_the_standby(fixture: &Fixture) {
+    let settings = || super::check(&fixture.node.get(super::READINESS), "settings");
+    let found = settings();
+    assert!(found["verdict"] == "not_ready" && found.to_string().contains("free, shop, web"), "{found}");
+    let refused = fixture.node.command(&["link", "switchover", "dr", "--to", "target"]);
+    assert!(refused.status.code() == Some(5) && printed(&refused).contains("--with-users"), "{refused:?}");
+    fixture.run(&["link", "sync-settings", "dr", "--with-users"]);
+    assert_eq!(settings()["verdict"], "ready", "{}", settings());
+}
+
 #[test]
 fn fenced_users_cannot_send_until_the_switch_back_and_keep_their_rights() {
     let mut fixture = fixture();
@@ -178,6 +189,8 @@ fn fenced_users_cannot_send_until_the_switch_back_and_keep_their_rights() {
     let plan = fixture.run(&[&switchover[..], &["shop,web", "--dry-run"]].concat());
     assert!(plan.contains("keep shop, web from sending") && plan.contains("causeway-user, free"), "{plan}");
     assert_eq!((fixture.source.admin().users(), sends(&fixture)), (before.clone(), [true; 3]), "nothing was changed");
+
+    expect_users_at_the_standby(&fixture);
 
     // The node dies while users are fenced, and the switchover is aborted.
     fixture.run(&[&switchover[..], &["shop,web", "--route-seconds", "600", "--no-wait"]].concat());

@@ -99,6 +99,7 @@ fn a_migration_finishes_only_when_nothing_remains() {
         "recently sent to topic orders",
     ];
     says(&fixture, "migration finish source --quiet-seconds 3600", 4, &everything);
+    undo_a_trial_consumer(&fixture);
     finish_one_wave(&fixture);
     drop(clients);
     finish_all(&fixture);
@@ -144,6 +145,16 @@ fn assess_and_apply(fixture: &Fixture) {
     for other in ["source-wave-1", "source-wave-3"] {
         fixture.run(&["link", "delete", other]);
     }
+}
+
+/// Not every offset at the new instance will do.
+fn undo_a_trial_consumer(fixture: &Fixture) {
+    let groups = format!("/v1/links/{WAVE}/groups");
+    wait(&fixture.node, &groups, "the offsets", |groups| groups["items"][0]["repeated_messages"] == 0);
+    fixture.target.group_offsets_of(0).commit("billing", "orders", 0, 97);
+    says(fixture, "migration finish source", 4, &["group billing is past the copies of 7 messages"]);
+    says(fixture, &format!("link switchover {WAVE} --to target --dry-run"), 0, &["billing would skip 7 messages"]);
+    fixture.run(&["link", "follow-group", WAVE, "billing"]);
 }
 
 fn finish_one_wave(fixture: &Fixture) {

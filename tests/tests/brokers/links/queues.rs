@@ -55,7 +55,7 @@ fn queues_that_come_and_go_are_reported_and_a_switchover_leaves_no_message_behin
     });
     let standby = check(&half, "standby");
     assert_eq!((&standby["verdict"], &half["rto_seconds"]), (&json!("not_ready"), &Value::Null), "{half:#}");
-    assert_eq!(standby["advice"], "causeway instance test target");
+    assert!(standby["advice"].as_str().unwrap().contains("causeway instance test target"), "{standby}");
     target.brokers[1].start();
     wait(&node, READINESS, "the whole standby", |found| check(found, "standby")["verdict"] == "ready");
 
@@ -91,12 +91,12 @@ fn queues_that_come_and_go_are_reported_and_a_switchover_leaves_no_message_behin
     let drift = succeeded(&node.command(&["link", "drift", "dr", "--output", "json"]));
     assert!(drift.contains("unreadable_queues"), "{drift}");
 
-    node.post("/v1/links/dr:switchover?to=target&route_seconds=1", &json!({}));
-    wait(&node, LINK, "the queue that is waited for", |link| {
-        link["operation"]["waits_for"].as_str().is_some_and(|why| why.contains("cannot be read"))
-    });
-    // The switchover has closed the topic to producers.
-    change(3, 3, 4);
+    let switchover = "/v1/links/dr:switchover?to=target&route_seconds=1";
+    assert_eq!(node.refused(switchover, &json!({})), "CWY-0125", "it could not finish");
+    assert!(node.get(LINK)["operation"].is_null());
+    change(3, 3, 6);
+    wait(&node, READINESS, "readable queues", |found| check(found, "copying")["verdict"] != "not_ready");
+    node.post(switchover, &json!({}));
     wait(&node, LINK, "the end of the switchover", |link| link["primary"] == "target" && link["operation"].is_null());
     let copies = held(Topic { cluster: &target, name: SOURCE, queues: QUEUES / 2 }, folder.path());
     assert_eq!(copies.len(), first.len() + 10);

@@ -19,7 +19,7 @@ pub(crate) async fn discount_backlogs(
     comparison: &mut Comparison,
 ) {
     let has_backlog =
-        |at: &&mut TargetOffsets| at.is_passed_exact && at.passed.end < at.reached && at.found < Some(at.reached);
+        |at: &&mut TargetOffsets| at.is_passed_exact && at.passed.end < at.reached && at.found != Some(at.reached);
     let standings =
         Vec::from_iter(comparison.groups.values_mut().flat_map(|look| &mut look.standings).filter(has_backlog));
     let mut questions = BTreeMap::new();

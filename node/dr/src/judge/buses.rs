@@ -1,13 +1,14 @@
-//! Says what becomes of the buses, event streams and plain streams at the instances of a link when it moves.
+//! Findings about the buses, event streams and plain streams at the instances of a link.
 
 use std::collections::BTreeSet;
 
-use causeway_api::readiness::{Check, Verdict};
 use causeway_core::link::{Direction, Link};
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_runtime::connections::known_brokers::aliases;
 
+use super::{Finding, Private, any};
+use crate::observe::Facts;
 use crate::text::named;
 
 /// Buses, sources, rules and event streams with a topic at an instance of a link.
@@ -55,68 +56,45 @@ impl Users {
     }
 }
 
-/// A user who may not see buses learns only that some use topics of the link.
-fn of_buses(view: &State, link: &Link, sees_buses: bool) -> Option<Check> {
-    let Users { follow, stay, stay_in_link } = Users::of(view, link);
-    let check = |verdict, message, advice: Option<&str>| Check {
-        subject: "buses".to_owned(),
-        verdict,
-        message,
-        advice: advice.map(str::to_owned),
-    };
-    let message = match (sees_buses, stay.is_empty()) {
-        (true, false) => format!("these are not protected, and stop if their instance is lost: {}", named(stay)),
-        (false, _) if stay_in_link => {
-            format!("event buses use topics of link {}, and are not protected", link.spec.name)
-        }
-        (true, true) if !follow.is_empty() => {
-            return Some(check(Verdict::Ready, format!("these go on at the new primary: {}", named(follow)), None));
-        }
-        _ => return None,
-    };
-    let advice = if view.buses_follow_links() {
-        "name their topics at the source of a one-way link that copies them without a filter or transform"
-    } else {
-        "they follow links once the upgrade is finished: causeway cluster finish-upgrade"
-    };
-    Some(check(Verdict::AtRisk, message, Some(advice)))
-}
-
-/// A stream's checkpoints and its recovery are bound to its two instances.
-fn of_streams(view: &State, link: &Link) -> Option<Check> {
+pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
+    let (view, link) = (facts.asker.view, facts.link);
+    let Users { stay, stay_in_link, .. } = Users::of(view, link);
+    // A user who may not see buses learns only that some use topics of the link.
+    let buses =
+        any(stay, |names| Finding::BusesStay(Private(names))).filter(|_| facts.asker.sees_everything || stay_in_link);
+    // A stream's checkpoints and its recovery are bound to its two instances.
     let is_linked = membership(view, link);
     let plain = view.streams.values().filter(|stream| stream.link.is_none()).map(|stream| &stream.spec);
     let staying = plain
         .filter(|spec| [&spec.source, &spec.target].into_iter().chain(&spec.delivery.dead_letters).any(&is_linked));
-    let staying: Vec<_> = staying.map(|spec| &spec.name).collect();
-    (!staying.is_empty() && link.spec.direction == Direction::OneWay).then(|| Check {
-        subject: "other streams".to_owned(),
-        verdict: Verdict::AtRisk,
-        message: format!(
-            "these streams do not follow the link, and wait while their instance is lost or their target is closed: {}",
-            named(staying)
-        ),
-        advice: Some("an event stream follows it: see the guide \"Switchover and failover\"".to_owned()),
-    })
+    let streams = any(staying.map(|spec| spec.name.clone()), Finding::StreamsStay);
+    buses.into_iter().chain(streams.filter(|_| link.spec.direction == Direction::OneWay)).collect()
 }
 
-/// Readiness checks, as far as there is anything to say.
-pub fn check(view: &State, link: &Link, sees_buses: bool) -> impl Iterator<Item = Check> + use<> {
-    of_buses(view, link, sees_buses).into_iter().chain(of_streams(view, link))
-}
-
-/// The same as effects of a plan.
-pub fn warnings(view: &State, link: &Link, sees_buses: bool) -> Vec<String> {
-    check(view, link, sees_buses).map(|check| check.message).collect()
+/// Names those that follow a move, if the user may see them.
+pub(crate) fn following(facts: &Facts<'_>) -> Option<String> {
+    let Users { follow, .. } = Users::of(facts.asker.view, facts.link);
+    (facts.asker.sees_everything && !follow.is_empty())
+        .then(|| format!("these go on at the new primary: {}", named(follow)))
 }
 
 #[cfg(test)]
 mod tests {
+    use causeway_api::readiness::{Check, Verdict};
     use causeway_test_support::two_streams::{name, with_a_bus, with_a_link};
 
     use super::*;
+    use crate::context::Asker;
+    use crate::judge::judge;
+    use crate::judge::tests::bare;
 
     const ALL: &str = ": bus shop, rule shop/all, source reader";
+
+    fn check(view: &State, link: &Link, sees_buses: bool) -> impl Iterator<Item = Check> + use<> {
+        let facts = Facts { asker: Asker::now(view, view, sees_buses), link, ..bare(view) };
+        let checks = crate::readiness::shown(&judge(facts)).checks.into_iter();
+        checks.filter(|check| ["buses", "other streams"].contains(&&*check.subject))
+    }
 
     fn checked(view: &State, sees_buses: bool) -> Option<(Verdict, String)> {
         check(view, &view.links[&name("dr")], sees_buses).next().map(|check| (check.verdict, check.message))

@@ -1,0 +1,147 @@
+//! Findings about the primary, its topics and their copies.
+
+use causeway_core::run_state::RunState;
+use causeway_core::site::Obstacle;
+use causeway_core::stream::DesiredState;
+use causeway_core::verified::DifferenceKind;
+use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey};
+
+use super::{Finding, Streams, any};
+use crate::observe::{Fact, Facts};
+
+pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
+    [vec![liveness(facts)], streams(facts), topics(facts), copies(facts)].into_iter().flatten().flatten().collect()
+}
+
+fn liveness(facts: &Facts<'_>) -> Option<Finding> {
+    Some(match &facts.instances.silent_at_primary {
+        Fact::NotAsked => return None,
+        Fact::Unknown(failure) => Finding::PrimaryAway(failure.clone()),
+        Fact::Known(silent) if silent.is_empty() => Finding::PrimaryAnswers,
+        Fact::Known(silent) => {
+            let answers =
+                |part: &&PartitionSurvey<'_>| silent.iter().all(|away| away != part.committed.source_broker(part.id));
+            let others = facts.outgoing().flat_map(StreamSurvey::current).filter(answers);
+            Finding::PrimaryBrokersAway(
+                silent.clone(),
+                others.filter_map(|part| part.figures.as_ref()?.lag_messages()).sum(),
+            )
+        }
+    })
+}
+
+/// None if there are none.
+fn some<'a>(streams: impl Iterator<Item = &'a StreamSurvey<'a>>) -> Option<Streams> {
+    let mut streams = streams.peekable();
+    let why = streams.peek()?.condition.why.clone();
+    Some(Streams { why, names: streams.map(|stream| stream.committed.spec.name.clone()).collect() })
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Current,
+    Behind,
+    Interrupted,
+    /// An operator has to act.
+    Stopped,
+}
+
+fn progress(stream: &StreamSurvey<'_>) -> Progress {
+    let has_ended = !stream.partitions.is_empty() && stream.current().next().is_none();
+    match stream.condition.state {
+        _ if has_ended && stream.committed.desired == DesiredState::Running => Progress::Current,
+        RunState::Running => Progress::Current,
+        RunState::Blocked if !stream.is_slow() => Progress::Interrupted,
+        RunState::Blocked | RunState::Ready | RunState::Starting | RunState::CatchingUp => Progress::Behind,
+        // A switchover does not need the copies of delayed messages.
+        _ if stream.committed.keeps_delayed() => Progress::Interrupted,
+        RunState::Paused | RunState::Pausing | RunState::Faulted | RunState::Deleting => Progress::Stopped,
+    }
+}
+
+fn streams(facts: &Facts<'_>) -> Vec<Option<Finding>> {
+    let (view, link) = (facts.asker.view, facts.link);
+    let with = |wanted| some(facts.outgoing().filter(|stream| progress(stream) == wanted));
+    let stopped = with(Progress::Stopped);
+    let obstacle = view.switchover_obstacle(link, &link.primary).and_then(|obstacle| match obstacle {
+        Obstacle::Undecided { .. } => Some(Finding::Undecided(obstacle)),
+        _ => stopped.is_none().then_some(Finding::WayBackStopped(obstacle)),
+    });
+    let mut without_way_back = view.topics_without_reverse_stream(link).into_iter().map(|found| found.source);
+    let has_unknown_lag = facts.outgoing().flat_map(StreamSurvey::current).any(|part| part.committed.has_unknown_lag());
+    let is_filtered = |stream: &&StreamSurvey<'_>| {
+        !stream.committed.keeps_delayed() && !stream.committed.spec.rules.select_everything()
+    };
+    vec![
+        (link.desired == DesiredState::Paused).then_some(Finding::LinkPaused),
+        (facts.node.streams.iter().all(|stream| !link.spec.selects_stream(stream.committed)))
+            .then_some(Finding::NoTopics),
+        stopped.map(Finding::TopicsStopped),
+        with(Progress::Interrupted).map(Finding::TopicsInterrupted),
+        with(Progress::Behind).map(Finding::TopicsBehind),
+        some(facts.outgoing().filter(|stream| stream.leaves_messages())).map(Finding::QueuesEnded),
+        some(facts.outgoing().filter(is_filtered)).map(Finding::TopicsFiltered),
+        has_unknown_lag.then_some(Finding::LagUnknown),
+        obstacle,
+        without_way_back.find(|end| end.instance == link.primary).map(|end| Finding::WayBackMissing(end.topic)),
+    ]
+}
+
+fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
+    let (link, left_out) = (facts.link, &facts.node.topics.left_out);
+    let mut found = vec![
+        facts.instances.primary.failure().cloned().map(Finding::PrimaryUnknown),
+        link.unopened().map(|rest| Finding::PrimaryUnopened(rest.why.clone())),
+        facts.node.topics.failure.clone().map(Finding::TopicsUnknown),
+        left_out
+            .first_key_value()
+            .map(|(topic, why)| Finding::TopicsLeftOut(left_out.len(), topic.clone(), why.clone())),
+    ];
+    let Some(primary) = facts.instances.primary.known() else { return found };
+    let unreadable = || primary.unread.iter().filter(|(_, unread)| unread.unreadable > 0);
+    let messages = unreadable().map(|(_, unread)| unread.unreadable).sum();
+    // Brokers that elect another master can undo a switchover.
+    let was_opened = link.both_ways_since.is_some() && link.operation.is_none();
+    found.extend([
+        any(unreadable().map(|(topic, _)| topic.clone()), |topics| Finding::QueuesUnreadable(topics, messages)),
+        Some(primary.uncounted()).filter(|messages| *messages > 0).map(Finding::NewQueues),
+        any(primary.unfollowed.iter().filter(|topic| !left_out.contains_key(*topic)).cloned(), Finding::TopicsNew),
+        any(primary.closed.iter().filter(|_| was_opened).cloned(), Finding::TopicsClosed),
+    ]);
+    found
+}
+
+fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
+    use DifferenceKind::{Different, Missing};
+    if facts.asker.view.is_comparing(facts.link) {
+        return vec![Some(Finding::Comparing(facts.node.comparison.clone()))];
+    }
+    let lacking = facts.outgoing().flat_map(StreamSurvey::current).map(|part| part.committed.lacking()).sum();
+    let lost = |topics: &Fact<Vec<String>>| topics.known().cloned().unwrap_or_default();
+    let selected = || facts.node.streams.iter().filter(|stream| facts.link.spec.selects_stream(stream.committed));
+    let lacks_copies = |stream: &&StreamSurvey<'_>| {
+        stream.committed.spec.source.instance == *facts.from
+            && differences(stream).any(|kind| matches!(kind, Missing | Different))
+    };
+    let differs = |stream: &&StreamSurvey<'_>| !lacks_copies(stream) && differences(stream).next().is_some();
+    let is_inexact = |stream: &&StreamSurvey<'_>| {
+        stream.current().any(|part| part.committed.overlap().is_some_and(|overlap| overlap.is_inexact))
+    };
+    vec![
+        (lacking > 0).then_some(Finding::Filling(lacking)),
+        any(lost(&facts.instances.lost_at_standby), Finding::StandbyLostMessages),
+        any(lost(&facts.instances.lost_at_primary), Finding::PrimaryLostMessages),
+        some(selected().filter(lacks_copies)).map(Finding::CopiesMissing),
+        some(selected().filter(differs)).map(Finding::CopiesDiffer),
+        some(selected().filter(is_inexact)).map(Finding::ComparisonInexact),
+    ]
+}
+
+/// Kinds of differences that verification has found.
+fn differences<'a>(stream: &'a StreamSurvey<'_>) -> impl Iterator<Item = DifferenceKind> + 'a {
+    let counts = stream.partitions.iter().filter_map(|part| Some(part.figures.as_ref()?.verified.differences));
+    counts
+        .flat_map(|counts| DifferenceKind::ALL.into_iter().zip(counts))
+        .filter(|(_, count)| *count > 0)
+        .map(|(kind, _)| kind)
+}

@@ -1,0 +1,41 @@
+//! Findings about the standby: its proof, its settings and its users.
+
+use std::collections::BTreeSet;
+
+use super::{Finding, Private, any};
+use crate::observe::{Facts, InstanceFacts};
+
+pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
+    let InstanceFacts { silent_at_standby, proof, settings, users, .. } = &facts.instances;
+    let unproven = proof.known().into_iter().flat_map(|proof| proof.away.keys());
+    let away: BTreeSet<String> = silent_at_standby.known().into_iter().flatten().chain(unproven).cloned().collect();
+    let mut found = vec![
+        silent_at_standby.failure().cloned().map(Finding::StandbyAway),
+        any(away, Finding::StandbyBrokersAway),
+        proof.failure().cloned().map(Finding::StandbyUnknown),
+        any(settings.known().into_iter().flatten().cloned(), Finding::SettingsDiffer),
+        settings.failure().cloned().map(Finding::SettingsUnknown),
+        users.failure().cloned().map(Finding::UsersUnknown),
+    ];
+    if let Some(proof) = proof.known() {
+        let is_closed = facts.link.is_closed(facts.link.standby());
+        let is_empty = proof.probed == 0 && proof.obstacles().is_empty() && proof.warnings.is_empty();
+        found.extend([
+            any(
+                proof.problems.clone(),
+                if proof.probed == 0 { Finding::StandbyUnusable } else { Finding::StandbyImpaired },
+            ),
+            any(proof.warnings.clone(), Finding::StandbyRisks),
+            any(proof.open.iter().filter(|_| is_closed).cloned(), Finding::StandbyOpen),
+            is_empty.then_some(Finding::StandbyEmpty),
+        ]);
+    }
+    if let Some(users) = users.known() {
+        found.extend([
+            any(users.refused.clone(), |names| Finding::UsersRefused(Private(names))),
+            any(users.refused_admins.clone(), |names| Finding::AdminsRefused(Private(names))),
+            users.exposed.clone().map(Finding::PasswordsUnknown),
+        ]);
+    }
+    found.into_iter().flatten().collect()
+}

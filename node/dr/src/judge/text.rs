@@ -1,0 +1,336 @@
+//! The sentence and the advice of each finding. `node/texts/zh/dr.json` has their Chinese.
+
+use causeway_api::clients::ClientKind;
+use causeway_core::format::seconds;
+use causeway_core::name::Name;
+
+use super::cluster::by_hand;
+use super::{Counts, Finding, Goal, Private, Question, Streams};
+use crate::context::Asker;
+use crate::observe::Facts;
+use crate::settings::Difference;
+use crate::text::{counted, is_or_are, joined, named};
+
+/// Maximum number of details that a finding spells out.
+const MOST_DETAILS: usize = 8;
+
+/// Message and advice.
+pub(crate) fn of(finding: &Finding, facts: &Facts<'_>, question: Question) -> (String, Option<String>) {
+    (message(finding, facts, question), advice(finding, facts, question))
+}
+
+fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
+    use Finding::*;
+    let (name, from, to) = (&facts.link.spec.name, &facts.link.primary, facts.link.standby());
+    let users =
+        |Private(names): &Private| if facts.asker.sees_users { named(names) } else { counted(names.len(), "user") };
+    let messages = |count: &u64| counted(*count, "message");
+    match finding {
+        PrimaryAway(failure) => format!("{from} does not answer: {failure}"),
+        PrimaryBrokersAway(away, lag) => format!(
+            "{from} answers except for {}, so the lag there is not known; {} not copied yet from the others",
+            joined(away),
+            is_or_are(*lag, "message")
+        ),
+        PrimaryAnswers => format!("{from} answers, so a switchover is safer"),
+        LinkPaused => "the link is paused: nothing is copied".to_owned(),
+        NoTopics => "no topic is copied yet".to_owned(),
+        TopicsStopped(streams) | TopicsInterrupted(streams) => {
+            streams.explain(format!("{} not copied now: {}", streams.are(), streams.named()))
+        }
+        QueuesUnreadable(topics, count) => {
+            format!("queues of {} cannot be read, and hold {} without a copy", named(topics), messages(count))
+        }
+        TopicsBehind(streams) => streams.explain(format!("{} still being copied: {}", streams.are(), streams.named())),
+        NewQueues(count) => format!("new queues hold {} without a copy", messages(count)),
+        QueuesEnded(streams) => streams.explain(format!("messages of {} would stay behind", streams.named())),
+        PrimaryUnknown(failure) => format!("whether {from} has further messages is not known: {failure}"),
+        LagUnknown => "how much would be lost is not known".to_owned(),
+        WayBackStopped(obstacle) | Undecided(obstacle) => obstacle.to_string(),
+        WayBackMissing(topic) => format!("topic {topic} of {from} has no stream back yet"),
+
+        TopicsUnknown(failure) => format!("new topics are not found now: {failure}"),
+        TopicsLeftOut(count, topic, why) => format!("{} left out; {topic}: {why}", is_or_are(*count, "selected topic")),
+        TopicsNew(topics) => format!("these topics are not followed yet: {}", named(topics)),
+        TopicsClosed(topics) => {
+            format!("producers cannot write to {} at {from}: {}", counted(topics.len(), "topic"), named(topics))
+        }
+        PrimaryUnopened(why) => format!("a move has not opened all of {from} yet: {why}"),
+        TopicsFiltered(streams) => {
+            format!("consumers at {to} get only the messages that pass the filter of {}", streams.named())
+        }
+
+        Comparing(why) => {
+            let message = format!("what {to} lacks is not known until its topics are compared with those of {from}");
+            listed([message].into_iter().chain(why.clone()))
+        }
+        Filling(count) => format!("{to} is being filled, and still lacks {}", messages(count)),
+        StandbyLostMessages(topics) => format!("{to} has lost messages of {}", named(topics)),
+        PrimaryLostMessages(topics) => format!("{from} has lost messages of {}", named(topics)),
+        CopiesMissing(streams) => format!("verification found missing or changed copies in {}", streams.named()),
+        CopiesDiffer(streams) => {
+            format!(
+                "copies of {} differ from their sources: {}",
+                counted(streams.names.len(), "topic"),
+                streams.named()
+            )
+        }
+        ComparisonInexact(streams) => format!(
+            "the topics of stream {} differed too much for an exact comparison, so some messages may be stored twice",
+            streams.named()
+        ),
+
+        StandbyAway(failure) => format!("{to} does not answer: {failure}"),
+        StandbyBrokersAway(away) => format!("no answer from {} of {to}", joined(away)),
+        StandbyUnusable(problems) | StandbyImpaired(problems) => {
+            format!("{to} could not take over: {}", listed(problems.clone()))
+        }
+        StandbyUnknown(failure) => format!("whether applications could work at {to} is not known: {failure}"),
+        StandbyOpen(topics) => {
+            format!("producers can write to {} at {to}: {}", counted(topics.len(), "topic"), named(topics))
+        }
+        StandbyRisks(details) | ClientsAffected(details) | ClientsUnknown(details) => listed(details.clone()),
+        StandbyEmpty => format!("no broker of {to} has a topic of the link yet"),
+
+        UsersRefused(names) => {
+            format!("{to} would refuse these users of {from}, for their name, password or rights: {}", users(names))
+        }
+        AdminsRefused(names) => {
+            format!("{to} would refuse applications that sign as these administrators of {from}: {}", users(names))
+        }
+        SettingsDiffer(differences) => {
+            listed(differences.iter().map(|Difference { setting, at_primary, at_standby, why, .. }| {
+                let what =
+                    if setting.of == "*" { setting.name.clone() } else { format!("{}/{}", setting.of, setting.name) };
+                format!("{what} is {at_standby} at {to} and {at_primary} at {from}: {why}")
+            }))
+        }
+        SettingsUnknown(failure) => format!("the settings were not compared: {failure}"),
+        UsersUnknown(failure) => format!("users were not compared, so {to} may refuse applications: {failure}"),
+        PasswordsUnknown(at) => format!("the passwords of users were not compared, because {at} has no TLS"),
+
+        SkipsExpired(counts) => by_group(counts, |group, count| {
+            format!("group {group} would skip {count} that retention has deleted at {to}")
+        }),
+        SkipsNeverCopied(counts) => by_group(counts, |group, count| {
+            format!("group {group} would skip {count} from before the start of the link, or left out after a fault")
+        }),
+        SkipsAhead(counts) => by_group(counts, |group, count| {
+            format!("group {group} would skip {count}, because its offsets at {to} are further than at {from}")
+        }),
+        SkipsUnsynced(counts) | SkipsUnselected(counts) => {
+            by_group(counts, |group, count| format!("group {group} has no offset at {to}, and could skip {count}"))
+        }
+        SkipsUnknown(failure) => format!("whether consumer groups would skip messages is not known: {failure}"),
+        NoGroups => "no consumer group's offsets are replicated: each would begin where its settings say".to_owned(),
+        GroupsNotSynced(groups) => {
+            format!("{} not replicated, or only in part: {}", is_or_are(groups.len(), "consumer group"), named(groups))
+        }
+        GroupsAtStandby(groups) => {
+            format!(
+                "these groups have consumed at {to}, and would go on from their own offsets there: {}",
+                named(groups)
+            )
+        }
+        RetriesStay => {
+            format!("waiting retries stay at {from}: keep a consumer of each group there until they are done")
+        }
+
+        TransactionsOpen(count) => match (counted(*count, "open transaction"), question) {
+            (open, Question::Switchover) if facts.may_stay(ClientKind::Producer) => {
+                format!("keep a producer of each group at {from} until it has decided {open}")
+            }
+            (open, Question::Switchover) => {
+                format!("{from} would decide {open} with their producers, and the link would copy them")
+            }
+            (open, _) => format!("{open} would be missing after a failover until {from} returns"),
+        },
+        TransactionsUnknown => format!("how many transactions are open at {from} is not known"),
+        DelayedUnprotected(count) => format!("{} that are not due yet would be lost with {from}", messages(count)),
+        DelayedUndeliverable(count, why) => format!("{} are not due yet; {why}", messages(count)),
+        DelayedUnknown(Some(failure)) => {
+            format!("how many messages wait for their time at {from} is not known: {failure}")
+        }
+        DelayedUnknown(None) => format!("{from} does not tell how many messages wait for their time"),
+
+        NoMajority(why) | MajorityAtPrimary(why) | LinksConflict(why) => why.clone(),
+        VotersAway(nodes) => {
+            format!("without {}, too few voters survive the loss of the region of {from}", joined(nodes))
+        }
+        RegionsUnknown(nodes) => {
+            format!(
+                "it is unknown whether the nodes outlast the region of {from}: no region is set for {}",
+                named(nodes)
+            )
+        }
+        Moving => "a switchover or failover of the link has not ended".to_owned(),
+        NotRehearsed(None) => "the link has never been switched".to_owned(),
+        NotRehearsed(Some(days)) => format!("the last switchover was {days} days ago"),
+        RpoMissed(goal) => goal.sentence("RPO"),
+        RtoMissed(goal) => goal.sentence("RTO"),
+        RoutesInOneRegion(at) => format!("all nodes that serve routes are in the region of {at}"),
+        RoutesNeedStandby => format!(
+            "if the region of {to} is lost, new clients get no route to {from} until you run causeway cluster \
+             serve-routes"
+        ),
+        RuleWaits(why) => format!("{from} is silent, and the rule does not apply: {why}"),
+        RuleWithoutObserver => "the rule can never apply: no voter is in a third region".to_owned(),
+
+        BusesStay(Private(names)) if facts.asker.sees_everything => {
+            format!("these are not protected, and stop if their instance is lost: {}", named(names))
+        }
+        BusesStay(_) => format!("event buses use topics of link {name}, and are not protected"),
+        StreamsStay(streams) => format!(
+            "these streams do not follow the link, and wait while their instance is lost or their target is closed: {}",
+            named(streams)
+        ),
+        Spare => "it is a spare and copies nothing: ask the links that connect its instances".to_owned(),
+        SpareUnconnected => {
+            "it is a spare, but no other links connect its instances any more: create it again".to_owned()
+        }
+        SpareLeavesTopics(topics) => format!("it is a spare, and no other link copies {}", named(topics)),
+        LinkStays(other) => {
+            format!("{} could not follow a move to {to}, and would keep copying from {from}", link(facts.asker, other))
+        }
+        CopiesFromStandby(origin) => format!(
+            "producers use {origin}: the RPO covers only the way from {from}, and waiting delayed messages are not \
+             copied"
+        ),
+        OriginAnswers(origin) => format!("{origin} answers, and {from} only passes its messages on"),
+        CannotFollow(other) => format!("this link could not follow a move to {other}"),
+    }
+}
+
+/// None if the message has the advice in it, or nothing can be done.
+fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<String> {
+    use Finding::*;
+    let (view, name, from, to) = (facts.asker.whole, &facts.link.spec.name, &facts.link.primary, facts.link.standby());
+    let start_or_retire = |at: &Name, broker: &str| {
+        let retire = facts.link.retire_command(at, broker);
+        format!("start the broker (causeway instance test {at}); if it is gone for good: {retire}")
+    };
+    Some(match finding {
+        PrimaryBrokersAway(away, _) => start_or_retire(from, away.first()?),
+        StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
+        PrimaryAway(_) | RuleWaits(_) => format!("if {from} is lost: causeway link failover {name} --to {to}"),
+        PrimaryUnopened(_) | PrimaryUnknown(_) | TopicsUnknown(_) => format!("causeway instance test {from}"),
+        StandbyAway(_) | StandbyUnusable(_) | StandbyImpaired(_) | StandbyUnknown(_) | StandbyRisks(_)
+        | StandbyEmpty | RtoMissed(_) => format!("causeway instance test {to}"),
+        LinkPaused => format!("causeway link resume {name}"),
+        NoTopics | TopicsLeftOut(..) | TopicsNew(_) | WayBackMissing(_) | Comparing(_) | LagUnknown | RpoMissed(_) => {
+            format!("causeway link show {name}")
+        }
+        TopicsStopped(streams) | TopicsInterrupted(streams) => {
+            format!("causeway stream show {}", streams.names.first()?)
+        }
+        QueuesEnded(_) => {
+            format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
+        }
+        TopicsBehind(_) | NewQueues(_) | Filling(_) => "wait until they have caught up".to_owned(),
+        QueuesUnreadable(..) | SettingsDiffer(_) | SettingsUnknown(_) => format!("causeway link drift {name}"),
+        TopicsClosed(_) => "unless you closed them, give them the write permission: mqadmin updateTopicPerm".to_owned(),
+
+        StandbyLostMessages(_) if !view.links_cooperate() => "causeway cluster finish-upgrade".to_owned(),
+        CopiesMissing(_) if question == Question::Finish => {
+            "compare them with `causeway link verify`, consume them at the old instance, or use --abandon-topic"
+                .to_owned()
+        }
+        StandbyLostMessages(_) | CopiesMissing(_) | SkipsExpired(_) => format!("causeway link refill {name}"),
+        PrimaryLostMessages(_) => format!(
+            "if its disks were replaced, move to {to}, which then fills it again: causeway link failover {name} --to \
+             {to} --force"
+        ),
+        CopiesDiffer(streams) => format!("causeway stream verify {}", streams.names.first()?),
+        ComparisonInexact(_) => format!("once consumers are past them: causeway link refill {name}"),
+        StandbyOpen(_) => format!(
+            "if you opened them because {from} is lost: causeway link failover {name} --to {to}; otherwise take the \
+             write permission from them"
+        ),
+
+        UsersRefused(_) => format!("causeway link sync-settings {name} --with-users"),
+        AdminsRefused(_) | UsersUnknown(_) | PasswordsUnknown(_) => format!("causeway link drift {name} --with-users"),
+        SkipsNeverCopied(_) => format!("let the group consume them at {from} first"),
+        SkipsAhead(counts) => format!(
+            "unless its own consumers have read them at {to}: causeway link follow-group {name} {}",
+            counts.first()?.0
+        ),
+        SkipsUnselected(_) => {
+            format!("let the group consume them at {from} first, or select it with causeway link update")
+        }
+        SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) | GroupsAtStandby(_) => {
+            format!("causeway link groups {name}")
+        }
+        NoGroups => format!("causeway link update {name} --group '*'"),
+        ClientsAffected(_) | ClientsUnknown(_) => format!("causeway link clients {name}"),
+        TransactionsOpen(_) | TransactionsUnknown => "see the guide \"Switchover and failover\"".to_owned(),
+        DelayedUnprotected(_) => format!("causeway link update {name} --delayed"),
+
+        NoMajority(_) => by_hand(facts.link),
+        MajorityAtPrimary(_) => "place a majority of voters elsewhere".to_owned(),
+        VotersAway(_) => "causeway cluster nodes".to_owned(),
+        RegionsUnknown(_) => "set node.region in the configuration of each node".to_owned(),
+        Moving => format!("wait for it, or end it: causeway link abort {name}"),
+        NotRehearsed(_) => format!("causeway link switchover {name} --to {to} --dry-run"),
+        RoutesInOneRegion(_) | RoutesNeedStandby => {
+            "serve routes in both regions, and place a voter in a third one".to_owned()
+        }
+        RuleWithoutObserver => "place a voter there".to_owned(),
+        BusesStay(_) if view.buses_follow_links() => {
+            "name their topics at the source of a one-way link that copies them without a filter or transform"
+                .to_owned()
+        }
+        BusesStay(_) => "they follow links once the upgrade is finished: causeway cluster finish-upgrade".to_owned(),
+        StreamsStay(_) => "an event stream follows it: see the guide \"Switchover and failover\"".to_owned(),
+        Spare | SpareUnconnected | SpareLeavesTopics(_) | LinksConflict(_) | LinkStays(_) | CopiesFromStandby(_)
+        | OriginAnswers(_) | CannotFollow(_) => "causeway explain CWY-0132".to_owned(),
+        PrimaryAnswers
+        | WayBackStopped(_)
+        | Undecided(_)
+        | TopicsFiltered(_)
+        | RetriesStay
+        | DelayedUndeliverable(..)
+        | DelayedUnknown(_) => return None,
+    })
+}
+
+/// Joins the first details, and counts the others.
+fn listed(details: impl IntoIterator<Item = String>) -> String {
+    let mut details = details.into_iter();
+    let mut first = Vec::from_iter(details.by_ref().take(MOST_DETAILS));
+    first.extend(Some(details.count()).filter(|more| *more > 0).map(|more| format!("{more} more")));
+    first.join("; ")
+}
+
+fn by_group(counts: &Counts, sentence: impl Fn(&str, String) -> String) -> String {
+    listed(counts.iter().map(|(group, count)| sentence(group, counted(*count, "message"))))
+}
+
+/// Names a link if the user may see it.
+pub(crate) fn link(asker: Asker<'_>, name: &Name) -> String {
+    if asker.view.links.contains_key(name) { format!("link {name}") } else { "another link".to_owned() }
+}
+
+impl Streams {
+    fn named(&self) -> String {
+        named(&self.names)
+    }
+
+    fn are(&self) -> String {
+        is_or_are(self.names.len(), "topic")
+    }
+
+    fn explain(&self, message: String) -> String {
+        listed([message].into_iter().chain(self.why.clone()))
+    }
+}
+
+impl Goal {
+    pub(crate) fn sentence(&self, what: &str) -> String {
+        let objective = seconds(self.objective);
+        match self.measured.map(seconds) {
+            Some(measured) if self.is_met() => format!("the {what} of {measured} meets the objective of {objective}"),
+            Some(measured) => format!("the {what} of {measured} misses the objective of {objective}"),
+            None => format!("the {what} is not known, and may miss the objective of {objective}"),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Plans the switchover of a link.
+
+use std::collections::BTreeSet;
+
+use causeway_api::clients::ClientKind;
+use causeway_api::operation::{FollowerCost, MovePlan};
+use causeway_replication::request_error::RequestError;
+
+use super::Move;
+use crate::context::Context;
+use crate::judge::cluster::ROUTE_INTERVAL;
+use crate::judge::{Judgement, Kind};
+use crate::links::bus_topics;
+use crate::links::fence::Fence;
+use crate::links::scope::topics_at;
+use crate::moves::deadline;
+use crate::observe::Facts;
+use crate::text::{counted, joined, named};
+
+/// Wait for producers that may not follow, in seconds: time for two updates of their routes.
+pub const USUAL_ROUTE_SECONDS: u32 = 60;
+
+/// Time that the steps of a switchover take beside that wait and the changes of topics, in seconds.
+const STEPS_SECONDS: u64 = 15;
+
+/// Cost of being handed over. The tests of the ledger hold an application against it.
+///
+/// Brokers refuse a consumer for 30 s if it rebalances during its heartbeat. A queue of retries can also be without a
+/// consumer until all members of the group have the new route.
+const HANDED_OVER: FollowerCost = FollowerCost {
+    producer_pause_seconds: 5,
+    consumer_pause_seconds: 35,
+    retry_pause_seconds: 65,
+    repeated_seconds: 60,
+};
+
+/// Choices of the operator.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// None to let the clients decide.
+    pub route_seconds: Option<u32>,
+    /// None for the default.
+    pub deadline_seconds: Option<u32>,
+    /// Users to keep from sending to the old primary.
+    pub fenced: BTreeSet<String>,
+}
+
+/// Says what would happen.
+///
+/// # Errors
+/// [`RequestError`] if the options cannot be carried out.
+pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -> Result<MovePlan, RequestError> {
+    let (facts, link) = (&switchover.judgement.facts, switchover.link());
+    let (view, from, to) = (facts.asker.view, &link.primary, link.standby());
+    let open = bus_topics::at(view, from);
+    let closed = view.selected_streams_from(link, from).filter(|stream| !open.contains(&stream.spec.source.topic));
+    let mut effects = vec![format!("{} at {from} would stop taking messages", counted(closed.count(), "topic"))];
+    let mut reason = reason_to_wait(facts);
+    if !options.fenced.is_empty() {
+        let fence = Fence { link: &link.spec.name, instance: from, users: &options.fenced };
+        let (users, others) =
+            (joined(fence.users), joined(&fence.check(&context.instances, &topics_at(view, link, from)).await?));
+        effects
+            .push(format!("access control of {from} would keep {users} from sending there until producers come back"));
+        if !others.is_empty() {
+            effects.push(format!("others could go on by the routes that they know, if they send there: {others}"));
+        }
+        reason.get_or_insert_with(|| "a fence refuses producers before they are handed over".to_owned());
+    }
+    let route_seconds = options.route_seconds.unwrap_or(if reason.is_some() { USUAL_ROUTE_SECONDS } else { 0 });
+    let is_handed_over = route_seconds == 0 && reason.is_none();
+    if is_handed_over {
+        effects.push(handed_over());
+    } else {
+        effects
+            .push(format!("after {route_seconds} s, and when everything is copied, {to} would be opened to producers"));
+        effects.push(format!(
+            "until then producers cannot send; start those that do not follow the link at {to} when it is open"
+        ));
+        effects.extend(reason.map(|why| if options.route_seconds.is_none() { waits_because(&why) } else { why }));
+    }
+    effects.push("from then on messages are copied both ways".to_owned());
+    let deadline_seconds = deadline::choose(view, [link], route_seconds, options.deadline_seconds)?;
+    effects.extend(deadline_seconds.map(deadline::effect));
+    let is_quick = is_handed_over && !has_slow_consumers(facts);
+    let followers = work_seconds(switchover).map(|work| cost(work, route_seconds, is_quick));
+    Ok(MovePlan { deadline_seconds, ..switchover.plan(effects, route_seconds, followers) })
+}
+
+/// Reason why it has to wait for all producers.
+pub(crate) fn reason_to_wait(Facts { link, instances, .. }: &Facts<'_>) -> Option<String> {
+    let resharded = instances.proof.known().map(|proof| &proof.resharded).filter(|topics| !topics.is_empty());
+    let resharded =
+        resharded.map(|topics| format!("these topics have other queues at {}: {}", link.standby(), named(topics)));
+    let unknown = instances.clients.failure().map(ToString::to_string);
+    instances.clients.known().and_then(|clients| clients.reason_to_wait(link)).or(unknown).or(resharded)
+}
+
+/// True if nothing is known to stay behind.
+pub(super) fn is_whole(judgement: &Judgement<'_>) -> bool {
+    let facts = &judgement.facts;
+    let Some(primary) = facts.instances.primary.known() else { return false };
+    primary.unfollowed.is_empty()
+        && judgement.loss.skipped == Some(0)
+        && !judgement.has(Kind::RetriesStay)
+        && (primary.transactions == Some(0) || !facts.may_stay(ClientKind::Producer))
+}
+
+/// True if a consumer would only start at its next heartbeat: it pulls, or the link filters its copies.
+fn has_slow_consumers(facts: &Facts<'_>) -> bool {
+    let (link, mut topics) = (facts.link, facts.node.streams.iter().map(|stream| &stream.committed.spec.source.topic));
+    facts.clients().any(|client| client.kind == ClientKind::Pull)
+        || topics.any(|topic| !link.options_for(topic, link.standby()).rules.select_everything())
+}
+
+/// Time to close and open the topics, and to copy the rest. None if no client follows, or no pause can be promised.
+fn work_seconds(switchover: &Move<'_>) -> Option<u64> {
+    let judgement = &switchover.judgement;
+    let is_doubtful =
+        [Kind::TopicsInterrupted, Kind::WayBackMissing, Kind::UsersRefused].into_iter().any(|kind| judgement.has(kind));
+    let has_followers = judgement.facts.clients().any(|client| client.follows == Some(true));
+    let changes = judgement.facts.instances.proof.known()?.opens_within.saturating_mul(2);
+    let work = judgement.loss.rpo()?.saturating_add(changes);
+    (has_followers && !is_doubtful && switchover.objections().next().is_none()).then_some(work.as_secs())
+}
+
+fn cost(work: u64, route_seconds: u32, is_quick: bool) -> FollowerCost {
+    let after = |seconds: u64| seconds.saturating_add(work);
+    if is_quick {
+        return FollowerCost {
+            producer_pause_seconds: after(HANDED_OVER.producer_pause_seconds),
+            consumer_pause_seconds: after(HANDED_OVER.consumer_pause_seconds),
+            retry_pause_seconds: after(HANDED_OVER.retry_pause_seconds),
+            ..HANDED_OVER
+        };
+    }
+    // A producer may only notice at its next request for routes.
+    let producers = after(u64::from(route_seconds).max(ROUTE_INTERVAL).saturating_add(STEPS_SECONDS));
+    // A consumer has to get the route, send a heartbeat, and rebalance.
+    let consumers = producers.saturating_add(3 * ROUTE_INTERVAL);
+    FollowerCost {
+        producer_pause_seconds: producers,
+        consumer_pause_seconds: consumers,
+        retry_pause_seconds: consumers,
+        ..HANDED_OVER
+    }
+}
+
+pub(crate) fn handed_over() -> String {
+    "every client follows: producers would be handed over one by one, and each group after them".to_owned()
+}
+
+pub(crate) fn waits_because(why: &str) -> String {
+    format!("it waits because {why}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_pauses_are_announced_only_if_every_client_is_handed_over() {
+        let costs = [cost(1, 0, true), cost(1, 60, false), cost(1, 0, false)];
+        let pauses = costs.map(|cost| (cost.producer_pause_seconds, cost.consumer_pause_seconds));
+        assert_eq!(pauses, [(6, 36), (76, 166), (46, 136)]);
+    }
+}

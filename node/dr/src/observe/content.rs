@@ -1,0 +1,43 @@
+//! Checks that an instance still holds the messages that a link has copied.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use causeway_core::error_code::ErrorCode;
+use causeway_core::link::Link;
+use causeway_core::name::Name;
+use causeway_core::state::State;
+use causeway_replication::overlap::loss::{Expected, expected, shows_loss};
+use causeway_replication::overlap::open_partitions;
+use causeway_replication::request_error::RequestError;
+use causeway_runtime::connections::ClientPool;
+use causeway_runtime::losses::Losses;
+use tokio::time::timeout;
+
+use crate::links::liveness::{REQUEST_TIMEOUT, silence};
+
+/// Number of streams whose queues are read: those with the most messages. A broker loses its store as a whole.
+const SAMPLE: usize = 8;
+
+/// Topics that have lost messages. At the primary only the loss of a store counts.
+pub(super) async fn lost(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    link: &Link,
+    at: &Name,
+) -> Result<Vec<String>, RequestError> {
+    let mut streams = Vec::from_iter(link.ends().into_iter().flat_map(|from| view.selected_streams_from(link, from)));
+    streams.sort_by_cached_key(|stream| {
+        let weights = open_partitions(view, stream).map(|(_, partition)| {
+            let copied = partition.checkpoint.as_ref().map(|done| done.source_next);
+            (shows_loss(view, stream, partition, link.standby()), copied)
+        });
+        Reverse(weights.max())
+    });
+    let queues = streams.iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at));
+    let losses = timeout(REQUEST_TIMEOUT, Losses::among(instances, queues.map(Expected::with_copies).collect(), at));
+    let losses = losses.await.map_err(|_| RequestError::new(ErrorCode::TimedOut, silence(at)))??;
+    let is_certain = losses.is_of_store || at == link.standby();
+    Ok(BTreeSet::from_iter(losses.streams.into_values()).into_iter().filter(|_| is_certain).collect())
+}
