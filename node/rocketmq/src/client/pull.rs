@@ -11,7 +11,8 @@ pub(crate) mod suggestions;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Client, Peer, hash};
+use super::retention::{keeps_old_minimum, may_be_stray};
+use super::{Client, Peer, field, hash};
 use crate::error::{Class, Error, cap};
 use crate::route::{BrokerRoute, MASTER_ID, Queue};
 use crate::session::Session;
@@ -340,7 +341,18 @@ impl Client {
         let frame = answer::encode(queue, &asked, subscription, &self.inner.settings.consumer_group);
         let answered = self.ask_over(Peer { address, broker: Some(&queue.broker), purpose }, frame, timeout).await;
         let (answered, connection) = answered.map_err(for_slave)?;
-        let (pulled, suggested) = answer::interpret(address, &asked, &answered, from_slave).map_err(for_slave)?;
+        let read = answer::interpret(address, &asked, &answered, from_slave);
+        if request.offset == 0
+            && !from_slave
+            && keeps_old_minimum(answered.version)
+            && may_be_stray(queue, read.as_ref().map(|(pulled, _)| pulled))
+            && Box::pin(self.lacks_first(queue)).await?
+        {
+            let (reason, maximum_offset) = (PullReason::MessageWasRemoving, field(address, &answered, "maxOffset")?);
+            let pulled = Pull::RetryNow { reason, next_offset: 1, minimum_offset: 0, maximum_offset, from_slave };
+            return Ok(Answer { pulled, suggested: MASTER_ID, connection });
+        }
+        let (pulled, suggested) = read.map_err(for_slave)?;
         if !from_slave && self.inner.settings.slave_reads == SlaveReads::ColdCatchUp {
             self.inner.suggestions.record(queue, suggested);
         }

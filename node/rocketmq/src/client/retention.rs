@@ -4,10 +4,12 @@
 //! if the queue has no message left (`ConsumeQueue.correctMinOffset`). The old minimum then stays until the next
 //! deletion, also when new messages arrive.
 //!
+//! For the very first message of its commit log, such a broker returns a *stray record*: as many bytes from the
+//! beginning of its oldest file (`CommitLog.getMessage`).
+//!
 //! Retention removes only the beginning of a queue, and only at a broker that has deleted a file. Any other missing
 //! message is damage, and callers see it as before.
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
@@ -42,6 +44,16 @@ pub(super) struct Deletions {
 /// True if a broker with this version in its responses may report a minimum that retention passed long ago.
 pub(crate) fn keeps_old_minimum(version: i32) -> bool {
     Release::from_ordinal(version).is_some_and(|release| release < CORRECTS_MINIMUM)
+}
+
+/// True if the answer to a pull of offset 0 may begin with a stray record.
+pub(super) fn may_be_stray(queue: &Queue, pulled: Result<&Pull, &Error>) -> bool {
+    match pulled {
+        Ok(Pull::Found { records, .. }) => {
+            records.first().is_some_and(|first| *first.topic != *queue.topic || first.queue_id != queue.id)
+        }
+        other => matches!(other, Err(Error::Malformed { .. })),
+    }
 }
 
 /// The answer to a pull inside a queue that lacks the requested message.
@@ -103,34 +115,48 @@ impl Client {
         }
     }
 
-    /// Reads no message if the minimum is right.
     async fn checked_minimum(&self, queue: &Queue, reported: i64) -> Result<i64, Error> {
-        let asked = self.ask_master_named(&queue.broker, request::GET_EARLIEST_MSG_STORETIME, queue_fields(queue));
-        let oldest: Option<i64> = match asked.await {
-            Err(Error::Refused { .. }) => None,
-            answered => answered?.1.fields.parse("timestamp").ok(),
-        };
-        if oldest > Some(0) {
+        // Cheaper than a pull, but a stray record has a time too.
+        if reported > 0 && self.oldest_time(queue).await? > Some(0) {
             return Ok(reported);
         }
         match self.first_retained(queue, reported, None).await {
-            Err(Error::Refused { .. }) if oldest.is_some() => {
-                let end = self.offset_by_name(queue, request::GET_MAX_OFFSET).await?;
-                self.first_by_time(queue, reported..end).await
-            }
-            Err(Error::Refused { .. }) => Ok(reported),
+            Err(Error::Refused { .. }) => self.first_by_time(queue, reported).await,
             found => found,
         }
     }
 
-    /// For a queue that lacks its first message and may not be read, such as dead letters before 4.9. A search by time
-    /// ignores expired messages, and returns an offset before them if there are no others.
-    async fn first_by_time(&self, queue: &Queue, Range { start, end }: Range<i64>) -> Result<i64, Error> {
-        if start >= end || !self.may_have_deleted(&queue.broker).await? {
-            return Ok(start);
+    /// Store time of the message at the reported minimum; negative if there is none.
+    async fn oldest_time(&self, queue: &Queue) -> Result<Option<i64>, Error> {
+        match self.ask_master_named(&queue.broker, request::GET_EARLIEST_MSG_STORETIME, queue_fields(queue)).await {
+            Err(Error::Refused { .. }) => Ok(None),
+            answered => Ok(answered?.1.fields.parse("timestamp").ok()),
+        }
+    }
+
+    /// For a queue that may not be read, such as dead letters before 4.9. A search by time ignores expired messages,
+    /// and returns an offset before them if there are no others.
+    async fn first_by_time(&self, queue: &Queue, reported: i64) -> Result<i64, Error> {
+        let Some(oldest) = self.oldest_time(queue).await? else { return Ok(reported) };
+        let end = self.offset_by_name(queue, request::GET_MAX_OFFSET).await?;
+        // The queue may have got its first message between both requests.
+        let is_gone = reported < end && oldest <= 0 && self.oldest_time(queue).await? == Some(oldest);
+        let is_doubtful = if is_gone {
+            self.may_have_deleted(&queue.broker).await?
+        } else {
+            reported < end && self.retained_since(&queue.broker).await? == Some(oldest)
+        };
+        if !is_doubtful {
+            return Ok(reported);
         }
         let has_newest = self.offset_near(queue, i64::MAX).await? >= end.saturating_sub(1);
-        Ok(if has_newest { self.offset_near(queue, 0).await?.clamp(start.saturating_add(1), end) } else { end })
+        let least = reported.saturating_add(is_gone.into());
+        Ok(if has_newest { self.offset_near(queue, 0).await?.clamp(least, end) } else { end })
+    }
+
+    /// True if the message at offset 0 has expired.
+    pub(super) async fn lacks_first(&self, queue: &Queue) -> Result<bool, Error> {
+        Ok(self.first_retained(queue, 0, None).await? > 0)
     }
 
     /// Gives a pull of an expired message the answer of a broker that knows its minimum.
@@ -170,9 +196,19 @@ impl Client {
         if let Some((_, absent)) = known.filter(|(at, _)| *at == offset) {
             return Ok(Some(absent));
         }
-        match self.pull_one(queue, offset).await {
+        let absent = |offset, pulled: Result<Pull, Error>| match pulled {
             Err(Error::Malformed { .. }) => Ok(None),
-            pulled => Ok(Absent::at(offset, &pulled?)),
+            pulled => pulled.map(|pulled| Absent::at(offset, &pulled)),
+        };
+        let pulled = self.pull_one(queue, offset).await;
+        if offset > 0 || !may_be_stray(queue, pulled.as_ref()) {
+            return absent(offset, pulled);
         }
+        if let Some(second) = absent(1, self.pull_one(queue, 1).await)? {
+            return Ok(Some(second));
+        }
+        let since = self.retained_since(&queue.broker).await?;
+        Ok((since.is_some() && since == self.oldest_time(queue).await?)
+            .then_some(Absent { before: 1, is_indexed: true }))
     }
 }

@@ -77,6 +77,8 @@ struct Log {
     /// Reported in place of `first`.
     old_minimum: Option<i64>,
     damaged: Range<i64>,
+    /// Returned in place of the first record of the commit log, once that has expired.
+    stray: Option<Bytes>,
     records: Vec<Bytes>,
     /// Stored after `records`, and not readable yet.
     undispatched: Vec<Bytes>,

@@ -121,6 +121,13 @@ impl<'a> Queues<'a> {
         for (place, parts) in self.of(consumed) {
             let back = self.ways_back.get(place);
             let passed = back.and_then(|back| back.passed(found, consumed));
+            // A queue whose messages had expired has no copy to place a group at. It begins before the new messages.
+            let is_bare = |part: &Part<'_>| {
+                part.partition.activations.first().is_some_and(|first| first.from > 0)
+                    && part.partition.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.last_copy.is_none())
+            };
+            let begins = passed == Some(Ok(0..0)) && !parts.is_empty() && parts.iter().all(is_bare);
+            let passed = if begins { Some(Ok(BEFORE_ALL..0)) } else { passed };
             let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, consumed)), back) {
                 (Some((first, of_parts)), _) => (first.topic, of_parts),
                 (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),

@@ -10,7 +10,9 @@ impl Log {
     }
 
     pub(super) fn readable(&self, offset: i64) -> Option<&Bytes> {
-        let index = usize::try_from(offset.saturating_sub(self.first)).ok()?;
+        let Ok(index) = usize::try_from(offset.saturating_sub(self.first)) else {
+            return self.stray.as_ref().filter(|_| offset == 0);
+        };
         self.records.get(index).filter(|_| !self.damaged.contains(&offset))
     }
 }
@@ -25,6 +27,9 @@ impl Store {
         let keeps_old_minimum = self.keeps_old_minimum;
         let Some(log) = self.log_mut(topic, queue) else { return };
         let count = count.min(log.records.len());
+        if log.records.first().and_then(|first| Some(decode_all(first).ok()?.first()?.physical_offset)) == Some(0) {
+            log.stray = Some(Bytes::from_static(&[1; 100]));
+        }
         let newest = log.records.drain(..count).next_back().as_ref().and_then(stored_at);
         log.old_minimum = (keeps_old_minimum && log.records.is_empty()).then(|| log.reported_minimum());
         log.first = log.first.saturating_add(i64::try_from(count).unwrap_or(0));
@@ -48,7 +53,7 @@ impl Store {
         let (topic, queue) = named_queue(asked, "topic", "queueId");
         let oldest = self.log(topic, queue).and_then(|log| log.readable(log.reported_minimum()));
         let mut fields = Fields::new();
-        fields.push("timestamp", oldest.and_then(stored_at).unwrap_or(-1));
+        fields.push("timestamp", oldest.and_then(|record| stored_at(record).or(self.retained_since)).unwrap_or(-1));
         Frame { fields, ..answer_to(asked, response::SUCCESS, None) }
     }
 }
