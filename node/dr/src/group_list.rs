@@ -73,8 +73,8 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
             skips = match (&compared, &standby) {
                 (Err(failure), _) | (_, Err(failure)) => Err(failure.clone()),
                 (Ok((ends, comparison)), Ok(standby)) => {
-                    untranslated = comparison.groups.values().find_map(|look| look.failure.clone());
                     let counter = Counter { ends, view, link, standby, comparison };
+                    untranslated = counter.looks().find_map(|(_, look)| look.failure.clone());
                     in_time(Instant::now() + REQUEST_TIMEOUT, counter.count()).await
                 }
             };

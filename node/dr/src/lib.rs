@@ -4,7 +4,7 @@
 //!
 //! 1. [`links`]: parts that all others share
 //! 2. [`topics`], [`offsets`], [`settings`] and [`delayed`]: background work that keeps the standby ready
-//! 3. [`context`]; [`loss`], [`summary`], [`group_list`] and [`clients`], which describe a link
+//! 3. [`context`]; [`loss`], [`summary`], [`group_list`], [`drills`] and [`clients`], which describe a link
 //! 4. [`observe`] reads facts, and the [`judge`] turns them into findings and verdicts
 //! 5. [`readiness`], [`moves`], [`sites`], [`failover_rule`], [`monitor`] and [`migration`] ask the judge;
 //!    [`settings_sync`] aligns settings
@@ -14,6 +14,7 @@
 pub mod clients;
 pub mod context;
 pub mod delayed;
+pub mod drills;
 pub mod failover_rule;
 pub mod group_list;
 pub mod judge;

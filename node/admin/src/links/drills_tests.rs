@@ -1,4 +1,5 @@
 use actix_web::http::Method;
+use causeway_dr::drills::begun;
 
 use crate::links::drills::*;
 use crate::server::router_tests::{Ask, run};
@@ -19,32 +20,15 @@ async fn all_that_is_wrong_with_groups_is_reported_at_once() {
     assert_eq!(run(&fixture, none).await.remove(0).2["error"]["message"], "name a consumer group");
 }
 
-#[test]
-fn a_drill_says_what_it_waits_for() {
-    let reported = |consumers, messages_left, is_level| {
-        let progress = Progress { consumers, queues: 2, messages_left, consumed_to_ms: None, is_level };
-        let DrillGroup { state, why, .. } = of_group("DRILL-billing", &name("hohhot"), None, progress);
-        (state, why)
-    };
-    let waiting = "no consumer is connected: start a copy of the application as DRILL-billing".to_owned();
-    assert_eq!(reported(0, 130, false), (DrillState::Waiting, waiting));
-    assert_eq!(reported(0, 0, true).0, DrillState::Waiting, "nobody has proved anything yet");
-    assert_eq!(reported(2, 1, false), (DrillState::Consuming, "1 message to go".to_owned()));
-    assert_eq!(reported(2, 3, true).0, DrillState::Level);
-    let elsewhere = Progress { consumers: 1, ..Progress::default() };
-    let elsewhere = of_group("DRILL-billing", &name("hohhot"), None, elsewhere);
-    assert_eq!(elsewhere.state, DrillState::Waiting, "who consumes something else proves nothing");
-}
-
 #[actix_web::test]
 async fn the_trail_says_since_when_there_is_a_drill() {
     let fixture = Fixture::with_a_link();
-    let site = AppState::new(fixture.context());
+    let app = AppState::new(fixture.context());
     let view = fixture.cluster.view_now();
     let who = Identity::administrator(name("ann"));
     let link = &view.links[&name("dr")];
     let drill = json!({ "DRILL-billing": "hohhot" });
-    note(&site, &who, link, "link.drill.start", [Value::Null, drill.clone()]).await.unwrap();
+    note(&app, &who, link, "link.drill.start", [Value::Null, drill.clone()]).await.unwrap();
     let now = fixture.cluster.view_now();
     assert_eq!((&now.links, now.audit.records().len()), (&view.links, view.audit.records().len() + 1));
     let record = now.audit.records().next_back().unwrap();
@@ -52,6 +36,6 @@ async fn the_trail_says_since_when_there_is_a_drill() {
     assert_eq!(begun(&now, "DRILL-billing", &name("hohhot")), Some(record.at));
     assert_eq!(begun(&now, "DRILL-billing", &name("qingdao")), None);
     assert_eq!(begun(&now, "DRILL-bill", &name("hohhot")), None);
-    note(&site, &who, link, "link.drill.end", [drill, Value::Null]).await.unwrap();
+    note(&app, &who, link, "link.drill.end", [drill, Value::Null]).await.unwrap();
     assert_eq!(begun(&fixture.cluster.view_now(), "DRILL-billing", &name("hohhot")), None, "it came back by itself");
 }

@@ -29,25 +29,25 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 }
 
 /// Queries both instances, so every node can respond.
-async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
-    let view = who.view(site.context.cluster.view());
+async fn list(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
+    let view = who.view(app.context.cluster.view());
     let link = find(&view, &path)?;
-    let _permit = site.probe_permit()?;
-    Ok(json(&groups(&site.context.dr(), link).await?))
+    let _permit = app.probe_permit()?;
+    Ok(json(&groups(&app.context.dr(), link).await?))
 }
 
 /// Discards the progress that a group made at the standby, and sets its offsets to the position where it stopped at the
 /// primary.
-async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<(String, String)>) -> Answer {
+async fn follow(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<(String, String)>) -> Answer {
     let query: ChangeQuery = read_query(&request)?;
     let (name, group) = path.into_inner();
-    let view = who.view(site.context.cluster.view());
+    let view = who.view(app.context.cluster.view());
     let link = find(&view, &name)?;
     expect_rights(&who, &link.spec)?;
-    let _permit = site.probe_permit()?;
+    let _permit = app.probe_permit()?;
     let (source, target) = (&link.primary, link.standby());
     expect_kept(link)?;
-    let (ends, comparison) = looks(&site.context.dr(), (&view, link), (source, target), Some(&group)).await?;
+    let (ends, comparison) = looks(&app.context.dr(), (&view, link), (source, target), Some(&group)).await?;
     let Comparison { groups: looks, missing, .. } = comparison;
     if let Some(RequestError { code, why }) = missing.into_iter().next() {
         return Err(Error::Node { code, message: why });
@@ -90,12 +90,12 @@ async fn follow(site: Data<AppState>, who: Identity, request: HttpRequest, path:
     if !query.dry_run {
         // Recorded first, so that the link does not take them for offsets of consumers.
         for command in changes.into_commands() {
-            site.context.cluster.propose(command).await?;
+            app.context.cluster.propose(command).await?;
         }
         if let (_, Some(why)) = write_offsets(&ends.target, &full, due, Proof::ReadBack, || true).await {
             return failed(ErrorCode::InstanceRefused, why);
         }
-        site.conclude(&who, Command::ResetGroupHome { link: link.spec.name.clone(), group: group.clone() }).await?;
+        app.conclude(&who, Command::ResetGroupHome { link: link.spec.name.clone(), group: group.clone() }).await?;
         tracing::info!(link = %link.spec.name, group, "a consumer group follows its progress at the source again");
     }
     Ok(json(&ChangePlan { dry_run: query.dry_run, effects }))

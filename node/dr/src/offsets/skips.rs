@@ -82,13 +82,20 @@ enum Cause {
 }
 
 impl Counter<'_> {
+    /// Leaves out excluded and deleted topics, which no move touches.
+    pub(crate) fn looks(&self) -> impl Iterator<Item = (&GroupTopic, &GroupLook)> {
+        let moved = self.view.selected_streams_from(self.link, &self.link.primary);
+        let moved = BTreeSet::from_iter(moved.filter_map(|stream| Some(&stream.link.as_ref()?.topic)));
+        self.comparison.groups.iter().filter(move |(place, _)| moved.contains(&place.topic))
+    }
+
     /// Leaves out groups that would skip nothing. Asks brokers only about the others.
     pub(crate) async fn count(&self) -> Result<SkipsByGroup, RequestError> {
         if let Some(failure) = self.comparison.missing.first() {
             return Err(failure.clone());
         }
         let mut all = SkipsByGroup::new();
-        for (place, look) in &self.comparison.groups {
+        for (place, look) in self.looks() {
             let skips = all.entry(place.group.clone()).or_default();
             skips.expired = skips.expired.saturating_add(look.expired);
             skips.ahead =
