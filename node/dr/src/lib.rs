@@ -11,6 +11,7 @@
 //!
 //! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
 
+pub mod chores;
 pub mod clients;
 pub mod context;
 pub mod delayed;

@@ -5,10 +5,9 @@
 //! replies.
 //!
 //! [`sync`] creates a stream for each topic, within the limit of [`size`]. [`primary`] finds messages that no stream
-//! knows of. [`refill`] notices lost messages, and compares topics. [`chores`] notices deleted topics.
+//! knows of. [`refill`] notices lost messages, and compares topics.
 //! `retention` resolves harmless faults.
 
-pub mod chores;
 pub mod primary;
 pub mod refill;
 mod retention;
@@ -271,7 +270,7 @@ pub(crate) mod tests {
     use causeway_rocketmq::wire::code::request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER as LIST_TOPICS;
     use causeway_test_support::replica::{instance, name};
 
-    use crate::links::*;
+    use super::*;
 
     /// Copies all topics from `qingdao` to `hohhot`.
     pub(crate) fn link() -> LinkSpec {

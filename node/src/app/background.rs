@@ -13,7 +13,7 @@ use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::moves::{deadline, driver};
 use causeway_dr::sites::stage_timer;
 use causeway_dr::topics::{self, refill};
-use causeway_dr::{delayed, failover_rule, monitor, offsets, settings, settings_sync};
+use causeway_dr::{chores, delayed, failover_rule, monitor, offsets, settings, settings_sync};
 use causeway_replication::clock;
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
@@ -162,7 +162,7 @@ impl Background {
         });
         self.keep(table::RECALLS, |on| delayed::recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::DEADLINES, |on| deadline::enforce(on.cluster, clock::now()));
-        self.keep(table::LINK_CHORES, |on| on_own_thread(|| topics::chores::keep(on.cluster, on.dr)));
+        self.keep(table::LINK_CHORES, |on| on_own_thread(|| chores::keep(on.cluster, on.dr)));
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| on_own_thread(|| settings::watch(on.cluster, on.instances, on.dr.links)));
         self.keep(table::FINISHED_RETRIES, |on| {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
@@ -31,6 +32,11 @@ pub(crate) async fn in_time<T>(
 ) -> Result<T, RequestError> {
     let late = |_| Err(RequestError::new(ErrorCode::TimedOut, "the brokers did not answer in time"));
     timeout_at(deadline, read).await.unwrap_or_else(late)
+}
+
+/// Advice about a broker that is away.
+pub(crate) fn if_gone(link: &Link, at: &Name, broker: &str) -> String {
+    format!("if it is gone for good: {}", link.retire_command(at, broker))
 }
 
 /// True if an error of [`answering_brokers`] shows that the instance is away, and not that this node cannot ask it.

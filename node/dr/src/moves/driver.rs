@@ -25,6 +25,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::links::client_with_masters;
 use crate::links::fence::Fence;
+use crate::links::liveness::if_gone;
 use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
 use crate::moves::draining::{Arrivals, drain, parts};
@@ -293,11 +294,6 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let (client, _) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
         Fence { link: &link.spec.name, instance: at, users }.lower((&client, masters), &|| self.is_current(link)).await
     }
-}
-
-/// Advice about a broker that is away.
-pub(crate) fn if_gone(link: &Link, at: &Name, broker: &str) -> String {
-    format!("if it is gone for good: {}", link.retire_command(at, broker))
 }
 
 #[cfg(test)]

@@ -19,10 +19,11 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use tokio::time::sleep;
 
+use crate::links::liveness::if_gone;
 use crate::links::routes::{Routes, Table, Tables, read_table};
 use crate::links::scope::{topics_at, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters};
-use crate::moves::driver::{SwitchoverDriver, if_gone, within_step};
+use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.

@@ -202,7 +202,7 @@ pub(super) mod tests {
     use causeway_test_support::replica::queue;
     use causeway_test_support::two_streams::{name, with_a_link};
 
-    use crate::links::*;
+    use super::*;
     use crate::offsets::groups::{GroupLook, TopicQueue};
 
     pub(in crate::offsets) fn standing(keeper: &PartitionId, found: Option<i64>, wanted: i64) -> TargetOffsets {

@@ -88,6 +88,11 @@ impl Scene {
         let line = format!("link retire-queues dr --broker broker-b --from {} --yes", SIDES[side]);
         // It is refused until the streams have noticed that the broker is gone.
         wait(&self.node, LINK, &line, |_| self.node.command(&Vec::from_iter(line.split(' '))).status.success());
+        let path = format!("/v1/streams/{}/partitions", ["dr.back.orders", "dr.orders"][side]);
+        wait(&self.node, LINK, "other target queues", |_| {
+            let partitions = self.node.try_get(&path).unwrap_or_default();
+            partitions["items"].as_array().into_iter().flatten().all(|item| item["target"]["broker"] != "broker-b")
+        });
     }
 }
 
