@@ -7,7 +7,7 @@
 //!   all nodes know it.
 //! - An unknown tag fails decoding, and that stops the node. Ignoring it would make the replicas diverge.
 //!
-//! To add a field, add a line such as `701 => buses: Selection,` to the `extensions!` beside the type. ADR 28 has the
+//! To add a field, add a line such as `801 => buses: Selection,` to the `extensions!` beside the type. ADR 28 has the
 //! rules.
 
 mod scan;
@@ -88,6 +88,7 @@ macro_rules! extensions {
         #[allow(unused_variables, reason = "a struct may have no fields yet")]
         impl $crate::extension::Fields for $name {
             const NAME: &str = stringify!($name);
+            const TAGS: &[u16] = &[$($tag),*];
 
             fn read<'de, A: serde::de::MapAccess<'de>>(&mut self, tag: u16, map: &mut A) -> Result<bool, A::Error> {
                 $(if tag == $tag {
@@ -106,6 +107,7 @@ pub(crate) use extensions;
 
 pub(crate) trait Fields {
     const NAME: &str;
+    const TAGS: &[u16];
 
     /// Reads the value of a tag into its field. Returns false if the tag is unknown.
     fn read<'de, A: serde::de::MapAccess<'de>>(&mut self, tag: u16, map: &mut A) -> Result<bool, A::Error>;
@@ -118,7 +120,7 @@ impl<'de, T: Fields> serde::de::Visitor<'de> for Filling<T> {
     type Value = T;
 
     fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(T::NAME)
+        write!(formatter, "{}{:?}", T::NAME, T::TAGS)
     }
 
     fn visit_map<A: serde::de::MapAccess<'de>>(mut self, mut map: A) -> Result<T, A::Error> {

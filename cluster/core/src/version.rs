@@ -4,5 +4,5 @@
 /// would make its state diverge.
 pub const CURRENT_VERSION: u16 = 8;
 
-/// Latest version that has frozen forms.
+/// Latest version that is stored through frozen copies of the types. Later ones grow by tags.
 pub(crate) const LAST_FROZEN_VERSION: u16 = 6;

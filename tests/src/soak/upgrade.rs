@@ -30,7 +30,7 @@ use crate::web::{Response, Web};
 use crate::{link, repository};
 
 /// Commit of the latest release before this build.
-const RELEASE: &str = "1be1329";
+const RELEASE: &str = "7e4d7b4";
 
 const QUEUES: u32 = 4;
 

@@ -1,6 +1,7 @@
 //! Golden bytes. The files `every_*_v4.txt` to `every_*_v6.txt` were written by the code of commit 1be1329, from the
 //! [`samples`] of its own types.
 
+mod live;
 mod samples;
 
 use std::collections::BTreeSet;

@@ -11,8 +11,8 @@ use crate::product;
 use crate::soak::failover::stops::Watch;
 
 /// Version of the command set of each build.
-const OLD: u16 = 6;
-const NEW: u16 = 7;
+const OLD: u16 = 7;
+const NEW: u16 = 8;
 
 /// Words with which the old build refuses the data of a finished upgrade.
 pub(super) const REFUSAL: &str = "was written by a newer Causeway";

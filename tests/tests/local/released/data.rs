@@ -1,4 +1,4 @@
-//! The data directory and the backup of commit 1be1329 open whole, before and after the upgrade is finished. No broker
+//! The data directories and the backups of releases open whole, before and after the upgrade is finished. No broker
 //! or target listens at the addresses in them, so nothing moves on.
 
 use std::fs;
@@ -16,9 +16,6 @@ use causeway_tests::released::unpack;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-/// Version of the command set of that release.
-const RELEASED: u16 = 6;
 
 /// The files of the release, and the state in its backup.
 struct Release {
@@ -73,14 +70,15 @@ fn objects(state: &State, store: &SecretStore) -> Vec<String> {
         connection.parameters.iter_mut().filter_map(|parameter| parameter.value.as_mut()).for_each(open);
     });
     let destinations = specs(catalog.destinations.values(), |destination| open(&mut destination.url));
-    let rest = format!("{:?}", (&catalog.buses, &catalog.sources, &catalog.secrets, &catalog.allow_list));
+    let rest =
+        format!("{:?}", (&catalog.buses, &catalog.sources, &catalog.secrets, &catalog.allow_list, &catalog.streams));
     [rules, connections, destinations, vec![rest]].concat()
 }
 
 impl Release {
-    fn unpack() -> Self {
+    fn unpack(commit: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        unpack("1be1329/data.tar.gz", "node", folder.path());
+        unpack(&format!("{commit}/data.tar.gz"), "node", folder.path());
         let (version, bytes) = read_backup(&folder.path().join("backup"));
         Self { state: State::from_snapshot(version, &bytes).unwrap(), folder }
     }
@@ -95,8 +93,8 @@ impl Release {
 
     /// Checks that a running node has everything that the release stored, in the form of `version`.
     fn check(&self, node: &Node, version: u16) {
-        let unfinished = json!({ "from": RELEASED, "to": CURRENT_VERSION, "waiting_for": [] });
-        let upgrade = if version == RELEASED { unfinished } else { Value::Null };
+        let unfinished = json!({ "from": self.state.cluster_version, "to": CURRENT_VERSION, "waiting_for": [] });
+        let upgrade = if version == self.state.cluster_version { unfinished } else { Value::Null };
         node.wait_for("/v1/status", "its start", Duration::from_secs(60), |status| {
             status.is_object() && status["upgrade"] == upgrade
         });
@@ -143,10 +141,10 @@ impl Release {
     /// Starts a node with the released data, restarts it, finishes the upgrade and restarts it again.
     fn upgrade(&self, mut node: Node) {
         node.start_again();
-        self.check(&node, RELEASED);
+        self.check(&node, self.state.cluster_version);
         assert!(node.stop().success());
         node.start_again();
-        self.check(&node, RELEASED);
+        self.check(&node, self.state.cluster_version);
         succeeded(&node.command(&["cluster", "finish-upgrade"]));
         self.check(&node, CURRENT_VERSION);
         // The next start replays a log that has entries of both versions.
@@ -164,10 +162,10 @@ impl Release {
 
 #[test]
 fn the_backup_of_1be1329_is_read_whole_and_written_unchanged() {
-    let release = Release::unpack();
+    let release = Release::unpack("1be1329");
     let (state, catalog) = (&release.state, &release.state.catalog);
     assert_eq!((state.stored_version(), state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
-    assert_eq!(state.stored_version(), RELEASED);
+    assert_eq!(state.stored_version(), 6);
     let counts = [state.instances.len(), state.streams.len(), state.links.len(), state.sites.len(), state.users.len()];
     assert_eq!(counts, [3, 3, 1, 1, 2]);
     assert_eq!([catalog.buses.len(), catalog.sources.len(), catalog.rules.len(), state.readers.len()], [1, 3, 1, 5]);
@@ -182,13 +180,37 @@ fn the_backup_of_1be1329_is_read_whole_and_written_unchanged() {
 
 #[test]
 fn the_data_directory_of_1be1329_opens_whole_and_its_upgrade_finishes() {
-    let release = Release::unpack();
+    let release = Release::unpack("1be1329");
     release.upgrade(Node::kept(release.folder.path(), &release.token(), &settings()));
 }
 
 #[test]
 fn the_backup_of_1be1329_is_restored_whole_and_its_upgrade_finishes() {
-    let release = Release::unpack();
+    restore_and_upgrade(&Release::unpack("1be1329"));
+}
+
+#[test]
+fn the_backup_of_7e4d7b4_is_read_whole_and_written_unchanged() {
+    let release = Release::unpack("7e4d7b4");
+    let state = &release.state;
+    assert_eq!((7, state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
+    let switched = state.links.values().filter(|link| link.spec.extensions.starts_switched);
+    let teams = state.users.values().filter(|user| !user.spec.extensions.buses.is_empty());
+    assert_eq!([state.links.len(), switched.count(), teams.count(), state.catalog.streams.len()], [2, 1, 1, 1]);
+}
+
+#[test]
+fn the_data_directory_of_7e4d7b4_opens_whole_and_its_upgrade_finishes() {
+    let release = Release::unpack("7e4d7b4");
+    release.upgrade(Node::kept(release.folder.path(), &release.token(), &settings()));
+}
+
+#[test]
+fn the_backup_of_7e4d7b4_is_restored_whole_and_its_upgrade_finishes() {
+    restore_and_upgrade(&Release::unpack("7e4d7b4"));
+}
+
+fn restore_and_upgrade(release: &Release) {
     let mut node = Node::member(&release.path("restored"), "node-1", "default", &settings());
     node.set_token(&release.token());
     let (backup, config) = (release.path("backup"), node.config());

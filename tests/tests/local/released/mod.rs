@@ -1,4 +1,4 @@
-//! Checks that everything the commits edc43e9 and 1be1329 understood goes on working: commands, configuration,
+//! Checks that everything the released builds understood goes on working: commands, configuration,
 //! requests, metrics, error codes, and the data that they wrote.
 //!
 //! `tests/released` holds what those builds printed and stored; its README says how. A change that breaks one of these

@@ -7,7 +7,7 @@
 use std::any::type_name;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::de::value::{Error, StrDeserializer};
+use serde::de::value::{Error, SeqDeserializer, StrDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Visitor};
 
 /// Elements of each list and map.
@@ -15,11 +15,23 @@ const LENGTH: usize = 2;
 
 /// Returns values that together contain every variant of every enum, and the names of all types in them.
 pub(super) fn samples<T: DeserializeOwned>() -> (Vec<T>, BTreeSet<&'static str>) {
-    let (mut progress, mut values) = (Progress::default(), Vec::new());
+    let (values, types) = samples_within(0, None);
+    (values.into_iter().map(|(value, _)| value).collect(), types)
+}
+
+/// Names in the form `Enum::Variant`.
+pub(super) type Variants = BTreeSet<String>;
+
+/// Samples with the tags up to a version, and only some variants. Each comes with the variants in it.
+pub(super) fn samples_within<T: DeserializeOwned>(
+    version: u16,
+    allowed: Option<Variants>,
+) -> (Vec<(T, Variants)>, BTreeSet<&'static str>) {
+    let (mut progress, mut values) = (Progress { version, allowed, ..Progress::default() }, Vec::new());
     loop {
         progress.is_incomplete = false;
-        values
-            .push(T::deserialize(Inventor { progress: &mut progress, field: "value", of: type_name::<T>() }).unwrap());
+        let value = T::deserialize(Inventor { progress: &mut progress, field: "value", of: type_name::<T>() }).unwrap();
+        values.push((value, std::mem::take(&mut progress.used)));
         if !progress.is_incomplete {
             return (values, progress.types);
         }
@@ -28,6 +40,9 @@ pub(super) fn samples<T: DeserializeOwned>() -> (Vec<T>, BTreeSet<&'static str>)
 
 #[derive(Default)]
 struct Progress {
+    version: u16,
+    allowed: Option<Variants>,
+    used: Variants,
     /// Values made so far, by field or enum.
     counts: BTreeMap<&'static str, usize>,
     /// Number of variants of each enum whose contents are covered.
@@ -86,7 +101,7 @@ impl<'de> de::Deserializer<'de> for Inventor<'_> {
         deserialize_i64 visit_i64 -5_000_000_000_i64,
     }
 
-    serde::forward_to_deserialize_any! { i8 i16 i32 f32 f64 char str bytes byte_buf unit unit_struct tuple_struct }
+    serde::forward_to_deserialize_any! { i8 i16 i32 f32 f64 char str bytes byte_buf unit_struct tuple_struct }
     serde::forward_to_deserialize_any! { identifier ignored_any }
 
     fn is_human_readable(&self) -> bool {
@@ -97,6 +112,10 @@ impl<'de> de::Deserializer<'de> for Inventor<'_> {
         Err(de::Error::custom(format!("no samples of {}", self.of)))
     }
 
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
     fn deserialize_bool<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_bool(self.number().is_multiple_of(2))
     }
@@ -104,6 +123,7 @@ impl<'de> de::Deserializer<'de> for Inventor<'_> {
     fn deserialize_string<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
         let number = self.number();
         visitor.visit_string(match self.of.rsplit("::").next() {
+            Some("ErrorCode" | "ErrorCode>") => "CWY-0401".to_owned(),
             Some("TimeOfDay") => format!("08:{:02}", number % 60),
             Some("UtcOffset") => format!("+08:{:02}", number % 60),
             _ => format!("{}{number}", self.field),
@@ -127,6 +147,13 @@ impl<'de> de::Deserializer<'de> for Inventor<'_> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if type_name::<V>().contains("::extension::Filling<") {
+            let expected: &dyn de::Expected = &visitor;
+            let expected = expected.to_string();
+            let tags = expected.split(['[', ',', ' ', ']']).filter_map(|tag| tag.parse::<u16>().ok());
+            let tags = Vec::from_iter(tags.filter(|tag| tag / 100 <= self.progress.version));
+            return visitor.visit_map(Tagged(tags.into_iter(), self));
+        }
         visitor.visit_map(Elements(vec![self.field; LENGTH].into_iter(), self))
     }
 
@@ -141,16 +168,19 @@ impl<'de> de::Deserializer<'de> for Inventor<'_> {
 
     fn deserialize_enum<V: Visitor<'de>>(
         mut self,
-        _: &str,
+        short_name: &str,
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
         let (name, field, of) = (type_name::<V::Value>(), self.field, self.of);
-        let variants: BTreeMap<_, _> = variants.iter().map(|variant| (plain(variant), *variant)).collect();
+        let (full, allowed) = (|variant: &str| format!("{short_name}::{variant}"), self.progress.allowed.as_ref());
+        let variants = variants.iter().filter(|variant| allowed.is_none_or(|all| all.contains(&full(variant))));
+        let variants: BTreeMap<_, _> = variants.map(|variant| (plain(variant), *variant)).collect();
         let covered = self.progress.covered.get(name).copied().unwrap_or(0);
         let is_open = covered < variants.len() && !self.progress.enclosing.contains(&name);
         let place = if is_open { covered } else { self.count(name) % variants.len() };
         let variant = *variants.values().nth(place).unwrap();
+        self.progress.used.insert(full(variant));
         let was_incomplete = std::mem::take(&mut self.progress.is_incomplete);
         self.progress.enclosing.push(name);
         let value = visitor.visit_enum(Variant(variant, Inventor { progress: self.progress, field, of }));
@@ -192,6 +222,25 @@ impl<'de> de::MapAccess<'de> for Elements<'_> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        self.1.inner(self.1.field, seed)
+    }
+}
+
+/// Extensions, by their tags.
+struct Tagged<'a>(std::vec::IntoIter<u16>, Inventor<'a>);
+
+impl<'de> de::MapAccess<'de> for Tagged<'_> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.0.next().map(|tag| seed.deserialize(SeqDeserializer::new([tag].into_iter()))).transpose()
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        // False would not be stored.
+        if type_name::<S::Value>() == "bool" {
+            return seed.deserialize(de::value::BoolDeserializer::new(true));
+        }
         self.1.inner(self.1.field, seed)
     }
 }
