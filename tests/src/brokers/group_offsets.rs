@@ -1,27 +1,41 @@
 //! Offsets that consumer groups committed at one broker, and the ends of its queues, over one connection.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::admin::{GET_MAX_OFFSET, offset_of};
 use super::remoting::{Line, Remote};
 
 const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const GET_ALL_CONSUMER_OFFSET: i32 = 43;
+const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: i32 = 200;
+const GET_ALL_SUBSCRIPTIONGROUP_CONFIG: i32 = 201;
 
 /// An open connection to a broker. Every method panics when the broker refuses.
 pub struct GroupOffsets {
     line: Line,
+    /// Groups that are known to exist.
+    groups: HashSet<String>,
 }
 
 impl GroupOffsets {
     pub(super) fn new(remote: &Remote, address: &str) -> Self {
         let line = remote.open(address).unwrap_or_else(|error| panic!("{address} cannot be reached: {error}"));
-        Self { line }
+        Self { line, groups: HashSet::new() }
     }
 
+    /// Creates a missing group first, as the heartbeat of a consumer does.
     pub fn commit(&mut self, group: &str, topic: &str, queue: u32, offset: i64) {
+        if self.groups.is_empty() {
+            let answer = self.line.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[], &[]).expect("the broker answers");
+            let table: Value = serde_json::from_slice(&answer.body).expect("the broker lists its groups");
+            self.groups.extend(table["subscriptionGroupTable"].as_object().unwrap().keys().cloned());
+        }
+        if self.groups.insert(group.to_owned()) {
+            let settings = json!({ "groupName": group }).to_string();
+            self.line.call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], settings.as_bytes()).expect("the broker answers");
+        }
         let (queue, offset) = (queue.to_string(), offset.to_string());
         let fields = [("consumerGroup", group), ("topic", topic), ("queueId", &queue), ("commitOffset", &offset)];
         let answer = self.line.call(UPDATE_CONSUMER_OFFSET, &fields, &[]).expect("the broker answers");

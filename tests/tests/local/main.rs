@@ -2,6 +2,7 @@
 
 mod architecture;
 mod bus_secrets;
+mod chores;
 mod configuration;
 mod harness;
 mod nodes;

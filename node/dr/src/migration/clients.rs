@@ -26,9 +26,13 @@ impl Found {
 impl Reader<'_> {
     pub(super) async fn clients(&self, survey: &mut Survey) {
         let mut found = Found::default();
+        let failures = survey.missing.len();
         self.consumers(survey, &mut found).await;
         for client in found.0.values() {
             survey.groups.entry(client.group.clone()).or_default().clients += 1;
+        }
+        if survey.missing.len() == failures {
+            survey.drop_deleted_groups(&self.spec.name);
         }
         self.producers(survey, &mut found).await;
         survey.clients = found.0.into_values().collect();

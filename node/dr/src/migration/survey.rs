@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use causeway_api::migration::AssessedClient;
 use causeway_core::error_code::ErrorCode;
@@ -17,10 +18,18 @@ use causeway_runtime::group_names::is_reserved;
 
 use super::progress::Progress;
 use crate::context::Context;
+use crate::offsets::groups::lists_all_groups;
 use crate::settings::brokers;
+use crate::text::named;
 use crate::topics::is_of_brokers;
 
 const CHECK_INTERVAL: &str = "transactionCheckInterval";
+
+/// Settings by which a broker keeps popped messages and timers in RocksDB, where they cannot be read.
+const ROCKSDB_STATE: [&str; 2] = ["popConsumerKVServiceEnable", "timerRocksDBEnable"];
+
+/// Time for reading the transactions of a broker.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Half messages whose decisions a broker keeps in RocksDB, where they cannot be read.
 const ROCKSDB_HALVES: &str = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC";
@@ -43,7 +52,7 @@ pub(super) struct Survey {
     /// By topic, if it is known.
     pub delayed: BTreeMap<Option<String>, Undelivered>,
     pub transactions: BTreeMap<Option<String>, Undelivered>,
-    /// Reasons why there may be more transactions. That is usual at a busy broker.
+    /// Reasons why more transactions or other messages may wait.
     pub unread_transactions: BTreeSet<String>,
     /// Reads that have failed.
     pub missing: BTreeSet<String>,
@@ -75,6 +84,8 @@ pub(super) struct Group {
     pub topics: BTreeSet<String>,
     pub clients: usize,
     pub filters_by_sql: bool,
+    /// True if the brokers have only its offsets.
+    pub is_unlisted: bool,
 }
 
 pub(super) fn length(offsets: &Range<i64>) -> u64 {
@@ -123,6 +134,22 @@ impl Survey {
             of_topic.groups.insert(group.to_owned());
             of_group.topics.extend((!topic.starts_with(RETRY_PREFIX)).then(|| topic.to_owned()));
         }
+    }
+
+    /// Leaves out deleted groups with their retries, and says so. Their clients must have been read.
+    pub(super) fn drop_deleted_groups(&mut self, instance: &Name) {
+        let deleted = self.groups.iter().filter(|(_, group)| group.is_unlisted && group.clients == 0);
+        let deleted = BTreeSet::from_iter(deleted.map(|(name, _)| name.clone()));
+        if deleted.is_empty() {
+            return;
+        }
+        let is_of_deleted = |topic: &&String| self.retrying_group(topic).is_some_and(|group| deleted.contains(group));
+        for topic in Vec::from_iter(self.topics.keys().filter(is_of_deleted).cloned()) {
+            self.topics.remove(&topic);
+        }
+        self.groups.retain(|name, _| !deleted.contains(name));
+        self.topics.values_mut().for_each(|topic| topic.groups.retain(|name| !deleted.contains(name)));
+        self.uncovered.insert(format!("deleted groups, of which {instance} keeps only offsets: {}", named(&deleted)));
     }
 
     /// The group of a topic for retries. With popping consumers, the name of the consumed topic follows its own.
@@ -198,7 +225,7 @@ impl<'a> Reader<'a> {
     }
 
     async fn broker(&self, broker: &str) -> Result<Broker, Error> {
-        let names: Vec<_> = brokers::names().into_iter().chain([CHECK_INTERVAL]).collect();
+        let names: Vec<_> = brokers::names().into_iter().chain([CHECK_INTERVAL]).chain(ROCKSDB_STATE).collect();
         Ok(Broker {
             release: self.client.broker_release(broker).await?,
             settings: self.client.broker_settings(broker, &names).await?.unwrap_or_default(),
@@ -229,6 +256,9 @@ impl<'a> Reader<'a> {
         let is_internal = |group: &str| is_reserved(group) || group.starts_with("CID_RMQ_SYS_");
         let own_group = |full: &str| self.own(full).filter(|group| !is_internal(group));
         let tables = self.progress.each(step, &mut survey.missing, survey.brokers.keys().cloned(), read).await;
+        let lists = || tables.iter().map(|(_, (_, groups, _))| groups);
+        let is_complete = tables.len() == survey.brokers.len() && lists().all(lists_all_groups);
+        let listed = BTreeSet::from_iter(lists().flat_map(BTreeMap::keys).filter_map(|full| own_group(full)));
         for (broker, (topics, groups, offsets)) in tables {
             for (full, settings) in topics.into_iter().filter(|(full, _)| !is_of_brokers(full, of_brokers)) {
                 let Some(name) = self.own(&full).filter(|name| !is_system(name)) else { continue };
@@ -246,6 +276,7 @@ impl<'a> Reader<'a> {
                 survey.join(&group, &topic);
             }
         }
+        survey.groups.iter_mut().for_each(|(name, group)| group.is_unlisted = is_complete && !listed.contains(name));
     }
 
     /// Reads the queues of some topics, with one request for each topic and broker.
@@ -265,9 +296,17 @@ impl<'a> Reader<'a> {
     /// Reads open transactions and then delayed messages, the order in which a message can pass them.
     pub(super) async fn waiting(&self, survey: &mut Survey) {
         let (client, name) = (&self.client, &self.spec.name);
+        for (broker, Broker { settings, .. }) in &survey.brokers {
+            for key in ROCKSDB_STATE.into_iter().filter(|key| settings.get(key).is_some_and(|value| value == "true")) {
+                survey.unread_transactions.insert(format!(
+                    "broker {broker} of {name} hides waiting messages in RocksDB: set {key}=false there once the last \
+                     one is due"
+                ));
+            }
+        }
         let step = format!("reading the waiting messages of {name}");
         let reads = self.progress.each(step, &mut survey.missing, &survey.brokers, |(broker, facts)| async move {
-            let open = match client.open_transactions(broker).await {
+            let open = match client.open_transactions_within(broker, TRANSACTIONS_TIMEOUT).await {
                 // Brokers of 4.x serve half messages only after their first check, a minute after the first start.
                 Err(Error::TopicMissing { .. } | Error::BrokerMissing { role: "entry", .. }) => None,
                 open => open?,

@@ -22,6 +22,9 @@ const SINGLES: usize = 16;
 /// the settings of all groups of a broker.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Shortest pause between two searches for groups that were deleted at the target, and the timeout of one.
+const RESTORE_INTERVAL: Duration = Duration::from_secs(5);
+
 /// A broker of the target and a group.
 type BrokerGroup = (String, String);
 
@@ -32,6 +35,7 @@ pub(super) struct KnownGroups {
     /// Groups that a broker refuses to create, with the reason and the time.
     refused: BTreeMap<BrokerGroup, (String, Instant)>,
     forgotten_at: Option<Instant>,
+    restored_at: Option<Instant>,
 }
 
 impl KnownGroups {
@@ -143,6 +147,27 @@ impl<'a> GroupCreation<'a> {
         refused
     }
 
+    /// Creates groups again that were deleted at the target alone. Their offsets may still be there, and brokers of 4.x
+    /// take further ones, so no write notices it.
+    pub(super) async fn restore(mut self, mut wanted: BTreeSet<BrokerGroup>, known: &mut KnownGroups) {
+        if known.restored_at.is_some_and(|at| at.elapsed() < RESTORE_INTERVAL) {
+            return;
+        }
+        let restore = async {
+            let mut fresh = KnownGroups::default();
+            for broker in BTreeSet::from_iter(wanted.iter().map(|(broker, _)| broker.clone())) {
+                self.read_target(&broker, &mut fresh.present).await.ok()?;
+                self.read.insert(broker, None);
+            }
+            wanted.difference(&fresh.present).next()?;
+            let settings = self.settings.insert(SourceSettings::read(self.ends).await);
+            wanted.retain(|(_, group)| settings.groups.contains_key(&self.ends.source_names.full(group)));
+            Some(self.create(wanted, &mut fresh).await)
+        };
+        _ = tokio::time::timeout(RESTORE_INTERVAL, restore).await;
+        known.restored_at = Some(Instant::now());
+    }
+
     async fn read_target(&self, broker: &str, present: &mut BTreeSet<BrokerGroup>) -> Result<(), Error> {
         let groups = self.ends.target.groups(broker).await?.into_iter();
         let groups = groups.filter(|(full, usage)| *usage == GroupUse::Open || !self.replaceable.contains(full));
@@ -171,7 +196,7 @@ impl<'a> GroupCreation<'a> {
         let mut settings = match (settings, known.and_then(|known| known.missing.as_ref())) {
             (Some(settings), _) => settings.clone(),
             (None, Some(why)) => return Err(unknown(why)),
-            // Brokers keep offsets of groups that they no longer know.
+            // Brokers of 4.x take offsets of groups that they do not know.
             (None, None) => json!({}),
         };
         let full = self.ends.target_names.full(group);

@@ -9,6 +9,7 @@
 
 mod backlog;
 mod common;
+mod deleted;
 mod due;
 mod expired;
 mod queues;
@@ -30,6 +31,8 @@ use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 
 pub(crate) use self::backlog::discount_backlogs;
+use self::deleted::DeletedGroups;
+pub(crate) use self::deleted::lists_all_groups;
 use self::due::DueGroups;
 pub(crate) use self::expired::count_expired;
 use self::queues::Queues;
@@ -120,6 +123,8 @@ pub struct Comparison {
     pub compared: BTreeSet<PartitionId>,
     /// Groups that were not compared in a topic, because they show the progress of a stream there.
     pub left_out: BTreeSet<GroupTopic>,
+    /// Groups that were not compared, because the source has deleted them and only keeps their offsets.
+    pub deleted: BTreeSet<String>,
     /// Set if only these groups were compared, because nothing has changed for the others.
     pub only: Option<BTreeSet<String>>,
     /// Committed offsets at the source, by the full names of their groups. Only [`look`] sets them.
@@ -140,6 +145,7 @@ pub(super) struct Compared {
     pub(super) due: DueGroups,
     source: OffsetTables,
     target: OffsetTables,
+    deleted: DeletedGroups,
 }
 
 /// Clients of both instances of a copy direction.
@@ -253,7 +259,7 @@ pub async fn look(
 pub(super) async fn look_again(
     ends: &Ends,
     scope: &Scope<'_>,
-    Compared { due, source, target }: &mut Compared,
+    Compared { due, source, target, deleted }: &mut Compared,
     translator: &mut OffsetTranslator,
     pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
@@ -276,13 +282,22 @@ pub(super) async fn look_again(
     due.add(at_target.iter().filter_map(|full| ends.target_names.own(full)));
     let only =
         due.take(std::mem::take(&mut source.has_removed) || pops.has_gap(), [&missing_sources, &missing_targets]);
+    let is_selected = |full: &String| names.own(full).is_some_and(|group| scope.selects(&group));
+    let moved =
+        std::mem::take(&mut source.moved).into_iter().filter(|full| at_source.contains(full) && is_selected(full));
+    if deleted.is_due(moved, std::mem::take(&mut target.has_removed) || only.is_none()) && missing_sources.is_empty() {
+        let [compared, _] = &due.queues;
+        let groups = source.groups.iter().filter(|(_, at)| at.keys().any(|place| compared.contains(&place.digest())));
+        deleted.read(ends, groups.map(|(full, _)| full.clone()).filter(is_selected).collect()).await;
+    }
+    let deleted = BTreeSet::from_iter(deleted.names.iter().filter_map(|full| names.own(full)));
     let mut selected: BTreeMap<String, &Offsets> = match &only {
         Some(only) => {
             only.iter().filter_map(|group| Some((group.clone(), source.groups.get(&names.full(group))?))).collect()
         }
         None => source.groups.iter().filter_map(|(full, offsets)| Some((names.own(full)?, offsets))).collect(),
     };
-    selected.retain(|group, _| scope.selects(group));
+    selected.retain(|group, _| scope.selects(group) && !deleted.contains(group));
     let topics: HashSet<&str> =
         selected.values().flat_map(|offsets| offsets.keys()).map(|place| place.topic.as_str()).collect();
     let mut queues = all.unwrap_or_else(|| Queues::new(ends, scope, |topic| only.is_none() || topics.contains(topic)));
@@ -316,6 +331,7 @@ pub(super) async fn look_again(
     let missing = missing_sources.into_values().chain(missing_targets.into_values()).collect();
     Ok(Comparison {
         groups: looks,
+        deleted,
         missing,
         compared: queues.first_partitions(),
         left_out: scope.left_out.clone(),

@@ -292,6 +292,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let waiting = memory.turns.waiting.len();
             tracing::debug!(link = %link.spec.name, waiting, "consumer groups in use come first, others wait");
         }
+        if comparison.is_complete() && link.is_closed(target) && link.operation.is_none() {
+            let synced =
+                looks.iter().filter(|(place, look)| look.is_present && link.homes.get(*place) == Some(self.way.0));
+            let wanted = synced.flat_map(|(place, look)| {
+                look.standings.iter().map(|standing| (standing.place.queue.broker.clone(), place.group.clone()))
+            });
+            let creation = GroupCreation::new(&ends, &link.spec.name, target, BTreeSet::new());
+            creation.restore(wanted.collect(), &mut memory.known).await;
+        }
         let is_wanted = |group: &str| memory.turns.is_in_use(group) && !link.copies_both_ways();
         _ = timeout(INTERVAL / 2, memory.shared.read_ahead(self.view, &ends.target, &comparison, is_wanted)).await;
         Ok(comparison.missing.into_iter().next())

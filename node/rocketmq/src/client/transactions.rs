@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::Client;
 use super::broker::if_supported;
 use super::index::UNIQUE_KEY;
@@ -19,10 +21,13 @@ const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const DECISION_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 const CHECKER_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
-/// Maximum number of reads of each queue.
-const MAXIMUM_READS: usize = 64;
+/// Time for reading, unless the caller has more.
+const USUAL_TIME: Duration = Duration::from_secs(3);
 
-/// Maximum number of decisions in memory.
+/// Messages that one read asks for. By default brokers return 32.
+const READ_MESSAGES: u32 = 1_024;
+
+/// Maximum number of decisions in memory, and of open transactions.
 const MAXIMUM_DECISIONS: usize = 1 << 20;
 
 /// Undecided half messages of one broker.
@@ -42,20 +47,29 @@ impl Client {
     /// # Errors
     /// [`Error`] if the broker does not respond.
     pub async fn open_transactions(&self, broker: &str) -> Result<Option<OpenTransactions>, Error> {
-        if_supported(self.administration().count_transactions(broker).await)
+        self.open_transactions_within(broker, USUAL_TIME).await
     }
 
-    async fn count_transactions(&self, broker: &str) -> Result<OpenTransactions, Error> {
+    /// Like [`Self::open_transactions`]. The count is cut off if reading the messages takes longer than `time`.
+    pub async fn open_transactions_within(
+        &self,
+        broker: &str,
+        time: Duration,
+    ) -> Result<Option<OpenTransactions>, Error> {
+        if_supported(self.administration().count_transactions(broker, time).await)
+    }
+
+    async fn count_transactions(&self, broker: &str, time: Duration) -> Result<OpenTransactions, Error> {
         let [halves, decisions] =
             [HALF_TOPIC, DECISION_TOPIC].map(|topic| Queue { topic: topic.into(), broker: broker.into(), id: 0 });
         let unchecked = self.unchecked(&halves).await?;
-        let mut tally = Tally::default();
+        let (mut tally, until) = (Tally::default(), Instant::now() + time);
         if !unchecked.is_empty() {
             // Brokers of 4.x store decisions without creating their topic, and so do not serve them.
             if self.broker_release(broker).await?.is_none_or(|release| release.major() > 4) {
-                self.read_into(&mut tally, &decisions, self.unchecked(&decisions).await?).await?;
+                self.read_into(&mut tally, &decisions, self.unchecked(&decisions).await?, until).await?;
             }
-            self.read_into(&mut tally, &halves, unchecked).await?;
+            self.read_into(&mut tally, &halves, unchecked, until).await?;
         }
         Ok(tally.open)
     }
@@ -72,13 +86,19 @@ impl Client {
         Ok(checked.max(first)..self.maximum_offset(queue).await?)
     }
 
-    async fn read_into(&self, tally: &mut Tally, queue: &Queue, mut unread: Range<i64>) -> Result<(), Error> {
+    async fn read_into(
+        &self,
+        tally: &mut Tally,
+        queue: &Queue,
+        mut unread: Range<i64>,
+        until: Instant,
+    ) -> Result<(), Error> {
         let is_half = &*queue.topic == HALF_TOPIC;
-        for _ in 0..MAXIMUM_READS {
+        while Instant::now() < until && tally.counted.len() < MAXIMUM_DECISIONS {
             let Some(offset) = unread.clone().find(|offset| !is_half || !tally.decided.contains(offset)) else {
                 return Ok(());
             };
-            let request = PullRequest { offset, maximum_messages: 32, wait: Duration::ZERO };
+            let request = PullRequest { offset, maximum_messages: READ_MESSAGES, wait: Duration::ZERO };
             let Pull::Found { records, next_offset, .. } = self.pull_from_master(queue, &request).await? else { break };
             for record in records.iter().filter(|record| unread.contains(&record.queue_offset)) {
                 if is_half { tally.count(record) } else { tally.decide(&record.body) }
@@ -145,6 +165,20 @@ mod tests {
             topic: HALF_TOPIC.into(),
             properties: properties.replace('=', "\x01").replace(';', "\x02").into(),
         }
+    }
+
+    #[tokio::test]
+    async fn the_transactions_of_a_busy_broker_are_read_to_the_end() {
+        let stub = crate::stub::Stub::start(Default::default()).await.unwrap();
+        [HALF_TOPIC, DECISION_TOPIC].into_iter().for_each(|topic| stub.store().create_topic(topic, 1));
+        for topic in ["orders"; 5_000].into_iter().chain(["stock"]) {
+            stub.store().append(HALF_TOPIC, 0, b"x", format!("REAL_TOPIC\x01{topic}\x02").as_bytes());
+        }
+        let client = Client::new(crate::ClientSettings::new(vec![stub.address()])).unwrap();
+        let read = async |seconds| client.open_transactions_within("stub", Duration::from_secs(seconds)).await.unwrap();
+        let by_topic = [("orders".to_owned(), 5_000), ("stock".to_owned(), 1)].into();
+        assert_eq!(read(120).await, Some(OpenTransactions { by_topic, is_cut_off: false }));
+        assert!(read(0).await.unwrap().is_cut_off);
     }
 
     #[test]

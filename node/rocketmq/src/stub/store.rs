@@ -59,7 +59,8 @@ pub struct Store {
     /// Time after the newest record that has expired.
     retained_since: Option<i64>,
     topics: BTreeMap<String, Topic>,
-    groups: Map<String, Value>,
+    /// Settings of consumer groups. Removing one leaves its offsets, as at old brokers.
+    pub groups: Map<String, Value>,
     /// By `topic@group` and queue.
     group_offsets: BTreeMap<String, BTreeMap<usize, i64>>,
     physical: i64,

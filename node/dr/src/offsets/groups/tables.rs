@@ -26,6 +26,8 @@ pub(super) struct OffsetTables {
     readers: BTreeMap<String, BTreeSet<String>>,
     /// Each with the [`digest`] of its queue.
     changed: Vec<(String, u64)>,
+    /// Groups that have committed between two readings of a broker.
+    pub(super) moved: BTreeSet<String>,
     /// Set when an offset is gone.
     pub(super) has_removed: bool,
     tables: BTreeMap<String, OffsetTable>,
@@ -40,6 +42,7 @@ impl OffsetTables {
         brokers: &BTreeSet<String>,
     ) -> Result<Missing, RequestError> {
         let (mut tables, mut missing) = (std::mem::take(&mut self.tables), Missing::new());
+        self.moved.clear();
         let known = Vec::from_iter(tables.keys().cloned());
         let asked = brokers.iter().map(|broker| {
             let mut table = tables.remove(broker).unwrap_or_default();
@@ -49,7 +52,7 @@ impl OffsetTables {
         while let Some((broker, changes, table)) = asked.next().await {
             match changes {
                 Ok(changes) => {
-                    self.apply(&broker, changes);
+                    self.apply(&broker, changes, known.contains(&broker));
                     self.tables.insert(broker, table);
                 }
                 Err(error) => {
@@ -72,14 +75,18 @@ impl OffsetTables {
         }
     }
 
-    fn apply(&mut self, broker: &str, OffsetChanges { written, removed }: OffsetChanges) {
+    fn apply(&mut self, broker: &str, OffsetChanges { written, removed }: OffsetChanges, was_read: bool) {
         let place = |topic, queue| TopicQueue { topic, queue: QueueId { broker: broker.to_owned(), queue } };
         for CommittedOffset { group, topic, queue, .. } in removed {
             self.remove(group, place(topic, queue));
         }
         for CommittedOffset { group, topic, queue, offset } in written {
             let digest = digest(&topic, broker, queue);
-            if self.groups.entry(group.clone()).or_default().insert(place(topic.clone(), queue), offset).is_none() {
+            let before = self.groups.entry(group.clone()).or_default().insert(place(topic.clone(), queue), offset);
+            if was_read && before != Some(offset) {
+                self.moved.insert(group.clone());
+            }
+            if before.is_none() {
                 self.readers.entry(topic).or_default().insert(group.clone());
             }
             self.changed.push((group, digest));
