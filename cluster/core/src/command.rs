@@ -36,6 +36,7 @@
 //! | 6 | sites: `Site` |
 //! | 7 | progress of a long step: `ReportProgress`; protection after a loss: `Recovery` |
 //! | 7 | specs and records end in tagged extensions |
+//! | 8 | topics change their link: `MoveTopics`; `FollowTopic` takes over a stream that another link has excluded |
 //! | 8 | operations that end: `WithDeadline`, `Operation`; deleted topics and retired brokers: `Chore` |
 
 mod build;
@@ -477,4 +478,5 @@ pub enum Command {
     },
     Operation(OperationCommand),
     Chore(ChoreCommand),
+    MoveTopics(Box<crate::link::TopicMove>),
 }

@@ -7,6 +7,7 @@
 mod chores;
 mod recovery;
 mod roles;
+mod topic_move;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::chores::{ChoreCommand, DeletedTopic};
 pub use self::recovery::{ComparedPartition, ComparedStream, RecoveryCommand};
+pub use self::topic_move::{MoveRefusal, TopicMove};
 use crate::about::About;
 use crate::delivery::Delivery;
 use crate::extension::extensions;
@@ -333,6 +335,8 @@ extensions! {
     LinkSpecExtensions {
         /// True if the target was the primary when the link was created.
         701 => starts_switched: bool,
+        /// The limited user who chose its topics. It leaves out those with the events of others.
+        840 => limited_to: Option<Name>,
     }
     LinkExtensions {
         /// Time at which the primary last changed.

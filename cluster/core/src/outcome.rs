@@ -13,6 +13,7 @@ use crate::bus::BusRefusal;
 use crate::error_code::ErrorCode;
 use crate::fault::Fault;
 use crate::ids::{Epoch, NodeId, StreamId};
+use crate::link::MoveRefusal;
 use crate::name::Name;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -221,6 +222,8 @@ pub enum Refusal {
     Site(#[from] SiteRefusal),
     #[error(transparent)]
     Shape(#[from] ShapeRefusal),
+    #[error(transparent)]
+    Move(#[from] MoveRefusal),
 }
 
 impl From<BusRefusal> for Refusal {
@@ -367,7 +370,8 @@ impl Refusal {
             Self::BuildTooOld { .. } => ErrorCode::NodeTooOld,
             Self::Bus(refusal) => refusal.code(),
             Self::Site(refusal) => refusal.code(),
-            Self::Shape(_) => ErrorCode::LinksConflict,
+            Self::Move(MoveRefusal::NoTopic { .. }) => ErrorCode::InvalidRequest,
+            Self::Shape(_) | Self::Move(_) => ErrorCode::LinksConflict,
             Self::LastVoter => ErrorCode::LastVoter,
             Self::NodeAlive(_) => ErrorCode::NodeAlive,
             Self::NotFaulted(_) | Self::CannotSkip(_) | Self::ProgressBehindFault { .. } => ErrorCode::CannotResolve,

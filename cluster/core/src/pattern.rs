@@ -27,6 +27,19 @@ pub(crate) fn matches_some_with_prefix(pattern: &str, beginning: &str) -> bool {
     }
 }
 
+/// Returns true if some text matches both patterns.
+pub(crate) fn overlap(one: &str, other: &str) -> bool {
+    fn ends(pattern: &str) -> Option<(&str, &str)> {
+        Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
+    }
+    match ends(one).zip(ends(other)) {
+        Some(((start, end), (first, last))) => {
+            (start.starts_with(first) || first.starts_with(start)) && (end.ends_with(last) || last.ends_with(end))
+        }
+        None => matches(one, other) || matches(other, one),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{matches, matches_all_with_prefix, matches_some_with_prefix};

@@ -33,6 +33,7 @@ mod snapshot;
 mod source_queue;
 mod stream;
 mod stream_names;
+mod topic_move;
 mod topology;
 mod user;
 
@@ -195,6 +196,7 @@ impl State {
             Command::SetLink { spec, expected } => {
                 self.keeping_topics(entry, |state| state.put_link(spec, *expected, entry))
             }
+            Command::MoveTopics(wanted) => self.keeping_topics(entry, |state| state.move_topics(wanted, entry)),
             Command::PauseLink { name } => self.set_link_desired(name, DesiredState::Paused, entry),
             Command::ResumeLink { name } => self.set_link_desired(name, DesiredState::Running, entry),
             Command::DeleteLink { name, keep_streams } => {

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::instance::InstanceSpec;
-use causeway_core::link::{ComparedStream, Direction, Link, LinkSpec, Pattern, RecoveryCommand, Selection};
+use causeway_core::link::{
+    ComparedStream, Direction, Link, LinkSpec, MoveRefusal, Pattern, RecoveryCommand, Selection, TopicMove,
+};
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind::{self, Failover, Switchover};
 use causeway_core::outcome::{Outcome, Refusal, ShapeRefusal, SwitchRefusal};
@@ -291,4 +293,62 @@ fn streams_are_kept_only_after_their_comparison() {
     replica.settle();
     assert_eq!(replica.apply(Command::DeleteLink { name: name("ab"), keep_streams: true }), Outcome::Done);
     assert_eq!(replica.state.streams.len(), 1);
+}
+
+impl Replica {
+    fn move_topics(&mut self, from: &str, topic: &str, to: &str) -> Option<Refusal> {
+        let wanted = TopicMove::plan(&self.state, &name(from), &name(to), &[Pattern::new(topic).unwrap()]).unwrap();
+        let before = self.state.clone();
+        let Outcome::Refused(refusal) = self.apply(Command::MoveTopics(wanted.into())) else { return None };
+        assert_eq!(self.state, before, "{refusal}");
+        Some(refusal)
+    }
+
+    fn exclude(&mut self, link: &str, topic: &str) {
+        let Link { mut spec, version, .. } = self.link(link);
+        spec.topics.exclude.push(Pattern::new(topic).unwrap());
+        self.apply(Command::put_link(spec, Some(version)));
+    }
+}
+
+#[test]
+fn topics_move_only_to_a_link_that_copies_them_alike() {
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab", "cd"]);
+    ["pay", "stock"].into_iter().for_each(|topic| drop(replica.follow(&replica.link("ab"), topic)));
+    let mut renaming = LinkSpec { name: name("renaming"), ..spec("ab") };
+    renaming.mapping.prefix = "a-".to_owned();
+    replica.apply(Command::put_link(renaming, None));
+    for to in ["ab", "cd"] {
+        assert_eq!(replica.move_topics("ab", "pay", to), Some(MoveRefusal::OtherInstances(name(to)).into()));
+    }
+    assert!(matches!(
+        replica.move_topics("ab", "pay", "renaming"),
+        Some(Refusal::Move(MoveRefusal::OtherCopies { .. }))
+    ));
+    replica.apply(Command::DeleteLink { name: name("renaming"), keep_streams: false });
+
+    replica.exclude("ab", "stock");
+    assert_eq!(replica.begin("ab", Switchover), None);
+    assert!(matches!(replica.move_topics("ab", "pay", "new"), Some(Refusal::CannotSwitch { .. })));
+    replica.settle();
+    assert_eq!(replica.move_topics("ab", "stock", "stayed"), None);
+    assert!(matches!(
+        replica.move_topics("ab", "pay", "stayed"),
+        Some(Refusal::Move(MoveRefusal::OtherPrimary { .. }))
+    ));
+    assert_eq!(replica.move_topics("ab", "pay", "moved"), None);
+    assert_eq!(["stayed", "moved"].map(|link| replica.link(link).primary), ["a", "b"].map(name));
+}
+
+#[test]
+fn a_link_takes_over_an_excluded_topic_from_version_8_on() {
+    for (version, stream) in [(7, "ab.orders"), (8, "new.orders")] {
+        let mut replica = Replica::new(version, &["ab"]);
+        let id = replica.state.streams[&name("ab.orders")].id;
+        let Outcome::Refused(refusal) = replica.create(LinkSpec { name: name("new"), ..spec("ab") }) else { panic!() };
+        assert_eq!(refusal.to_string().contains("move-topics"), version == 8);
+        replica.exclude("ab", "orders");
+        replica.follow(&replica.link("new"), "orders");
+        assert_eq!((replica.state.streams.len(), replica.state.streams[&name(stream)].id), (1, id));
+    }
 }

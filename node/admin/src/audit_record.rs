@@ -132,6 +132,10 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         Command::Recovery(RecoveryCommand::Replace { instance, by }) => {
             AuditedChange::new("instance.replace", instance, Value::Null, json!({ "with": by }))
         }
+        Command::MoveTopics(wanted) => {
+            let moved = json!({ "to": wanted.to.name, "topics": wanted.topics, "link": of_link(&wanted.to) });
+            AuditedChange::new("link.move-topics", &wanted.from.name, Value::Null, moved)
+        }
         Command::PutInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::RegisterInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::SetInstance { spec, .. } => put_instance(spec),

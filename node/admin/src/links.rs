@@ -10,6 +10,7 @@ pub(crate) mod readiness;
 mod recovery;
 pub(crate) mod rights;
 pub(crate) mod settings_sync;
+mod topic_move;
 pub(crate) mod topic_rights;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +56,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let one = "/v1/links/{name:[^/:]+}";
     config
         .configure(recovery::routes)
+        .configure(topic_move::routes)
         .service(routing::resource("/v1/links").route(web::get().to(list)).route(web::post().to(create)))
         .service(routing::resource(&format!("{one}:pause")).route(web::post().to(pause)))
         .service(routing::resource(&format!("{one}:resume")).route(web::post().to(resume)))
@@ -98,6 +100,8 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     let whole = site.context.cluster.view();
     let spec = validate::link(&body, &whole, clock::now()).map_err(Error::Invalid)?;
     who.expect_link(&whole, &spec)?;
+    who.expect_link_events(&whole, None, &spec)?;
+    let spec = with_origin(&who, &whole, None, spec);
     settings_sync::expect_allowed(&who, None, &spec)?;
     if whole.links.contains_key(&spec.name) {
         return Err(Error::Refused(Refusal::LinkExists(spec.name)));
@@ -108,7 +112,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
         let _permit = site.probe_permit()?;
         return Ok(json(&plan(&site.context, &who, &whole, &spec).await?));
     }
-    put(&site, &who, with_origin(&who, None, spec), None, StatusCode::CREATED).await
+    put(&site, &who, spec, None, StatusCode::CREATED).await
 }
 
 async fn change(
@@ -141,6 +145,7 @@ async fn change(
         return Err(Error::Refused(Refusal::LinkFixedAtCreation(link.spec.name.clone())));
     }
     who.expect_link(&view, &spec)?;
+    who.expect_link_events(&site.context.cluster.view(), Some(&link.spec), &spec)?;
     settings_sync::expect_allowed(&who, Some(&link.spec), &spec)?;
     check_version(&request, link.version)?;
     let expected = required_version(&request)?;
@@ -151,7 +156,7 @@ async fn change(
     if query.dry_run {
         return Ok(json(&ChangePlan { dry_run: true, effects: effects(&view, link, &spec) }));
     }
-    put(&site, &who, with_origin(&who, Some(&link.spec), spec), Some(expected), StatusCode::OK).await
+    put(&site, &who, with_origin(&who, &view, Some(&link.spec), spec), Some(expected), StatusCode::OK).await
 }
 
 async fn expect_size(site: &AppState, view: &State, spec: &LinkSpec) -> Result<(), Error> {
@@ -208,9 +213,13 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
         for found in topics.selected.into_iter().chain(topics.delayed) {
             ends.extend([found.source.clone(), found.target.clone()]);
             let name = link.stream_name(&found, |name| view.streams.contains_key(name));
-            match view.duplicate_of(&link.stream(name, &found)) {
-                Some(twin) => {
-                    let refusal = who.reported(Error::Refused(Refusal::DuplicateStream(twin.clone())));
+            let refusal = match view.adoptable(&link, &found) {
+                Ok(None) => view.duplicate_of(&link.stream(name, &found)).cloned().map(Refusal::DuplicateStream),
+                adoptable => adoptable.err(),
+            };
+            match refusal {
+                Some(refusal) => {
+                    let refusal = who.reported(Error::Refused(refusal));
                     plan.left_out.insert(found.topic, refusal.answer().error.message);
                 }
                 None => plan.would_follow.push(PlannedTopic {

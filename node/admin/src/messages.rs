@@ -8,9 +8,11 @@ use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::List;
 use causeway_api::message::{MessageList, MessagePlace, MessageQuery, MessageTrace, StoredMessage};
+use causeway_core::bus::ForeignEvents;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::instance::InstanceSpec;
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::QueueId;
 use causeway_replication::rocketmq::queue_of;
@@ -56,18 +58,25 @@ struct Visit<'a> {
     /// The user's view.
     view: &'a State,
     instance: InstanceSpec,
+    foreign: Option<ForeignEvents>,
 }
 
 impl<'a> Visit<'a> {
     fn new(site: &'a AppState, who: &'a Identity, view: &'a State, instance: &str) -> Result<Self, Error> {
-        Ok(Self { site, who, view, instance: with_cluster(find(view, instance)?) })
+        let foreign = who.foreign_events(&site.context.cluster.view());
+        Ok(Self { site, who, view, foreign, instance: with_cluster(find(view, instance)?) })
     }
 
     /// A user who is limited to streams, and not to topics, may read the topics of these streams.
     fn may_read(&self, topic: &str) -> bool {
         let mut ends = self.view.streams.values().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
         self.who.includes_topic(&self.instance, topic)
+            && !self.is_foreign(&self.instance.name, topic)
             && (!self.who.has_no_topics() || ends.any(|end| end.instance == self.instance.name && end.topic == topic))
+    }
+
+    fn is_foreign(&self, instance: &Name, topic: &str) -> bool {
+        self.foreign.as_ref().is_some_and(|events| events.contains(instance, topic))
     }
 
     /// Name of a topic at the brokers.

@@ -74,6 +74,7 @@ const REQUESTS: &[(&str, &str)] = &[
     ("POST /v1/instances/{name}:replace", "nnn"),
     ("POST /v1/links/{name}:align", "n--"),
     ("POST /v1/links/{name}:failover", "n--"),
+    ("POST /v1/links/{name}:move-topics", "n--"),
     ("POST /v1/links/{name}:pause", "n--"),
     ("POST /v1/links/{name}:resume", "n--"),
     ("POST /v1/links/{name}:switchover", "n--"),

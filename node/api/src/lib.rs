@@ -54,6 +54,7 @@ pub mod session;
 pub mod site;
 pub mod status;
 pub mod stream;
+pub mod topic_move;
 pub mod typed;
 pub mod user;
 pub mod verification;

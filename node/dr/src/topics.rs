@@ -17,7 +17,7 @@ pub mod sync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use causeway_core::bus::{BusSpec, Object};
+use causeway_core::bus::{BusSpec, ForeignEvents, Object};
 use causeway_core::delayed::{is_delay_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
@@ -90,6 +90,14 @@ pub async fn look(
     if is_back(link, source) {
         let of_others = of_others(view, link, source);
         found.selected.retain(|found| !of_others.contains(&found.source.topic));
+    }
+    if let Some(events) = ForeignEvents::of_link(view, link) {
+        let is_withheld = |found: &mut FoundTopic| {
+            events.is_touched(link, &found.topic)
+                && !view.streams_using(&found.source).iter().any(|stream| stream.is_of_link(&link.name))
+        };
+        let why = "the user who chose the link's topics may not read its events: exclude it";
+        found.unfit.extend(found.selected.extract_if(.., is_withheld).map(|found| (found.topic, why.to_owned())));
     }
     Ok(Topics { present, ..found })
 }

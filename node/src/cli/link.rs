@@ -29,6 +29,11 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
     match command {
         LinkCommand::Create(arguments) => create(session, *arguments),
         LinkCommand::Update(arguments) => update(session, *arguments),
+        LinkCommand::MoveTopics { name, topics, to, change } => {
+            let path = format!("{}:move-topics{}", path(&name), query(change.dry_run));
+            let answer = session.api.post(&path, Some(&json!({ "to": to, "topics": topics })))?;
+            effects(session, &answer)
+        }
         LinkCommand::List => list(session),
         LinkCommand::Show { name, all } => link_show::show(session, &name, all),
         LinkCommand::Verify { name, whole } => verify_whole::link(session, &name, &whole),

@@ -8,3 +8,4 @@ mod harness;
 mod nodes;
 mod released;
 mod secrets;
+mod teams;

@@ -82,6 +82,7 @@ impl Command {
             | Self::Bus(_) => 6,
             Self::ReportProgress { .. } | Self::Recovery(_) => 7,
             Self::WithDeadline { .. } | Self::Operation(_) | Self::Chore(_) => 8,
+            Self::MoveTopics(_) => 8,
             Self::Audited { command, .. } => command.introduced_in().max(AUDITED_SINCE),
         }
     }

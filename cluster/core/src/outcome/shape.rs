@@ -9,7 +9,7 @@ use crate::name::Name;
 pub enum ShapeRefusal {
     #[error(
         "other links already connect topic {topic} of {one} and {other}, so messages could arrive twice: exclude the \
-         topic, or delete one of the links"
+         topic, move it with `causeway link move-topics`, or delete one of the links"
     )]
     SecondPath { topic: String, one: Name, other: Name },
     #[error(

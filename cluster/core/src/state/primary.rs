@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::{Entry, State};
-use crate::bus::{DeadLetters, EventSource, Object, Origin, ReaderId, Setting, TargetSpec, Translation, same_key};
+use crate::bus::{
+    DeadLetters, EventSource, ForeignEvents, Object, Origin, ReaderId, Setting, TargetSpec, Translation, same_key,
+};
 use crate::ids::Epoch;
 use crate::link::{Direction, Link};
 use crate::name::Name;
@@ -87,7 +89,11 @@ impl State {
         let rules = spec.options_for(name).rules;
         // A link leaves some topics out although they match, such as those for replies.
         let is_never_copied = || {
-            stream.is_none() && replaced.is_none() && self.is_source(topic) && self.link_stream(link, &other).is_none()
+            let is_foreign = || ForeignEvents::of_link(self, spec).is_some_and(|events| events.is_touched(spec, name));
+            stream.is_none()
+                && replaced.is_none()
+                && self.link_stream(link, &other).is_none()
+                && (self.is_source(topic) || is_foreign())
         };
         (spec.selects(name) && rules.select_everything() && rules.are_only_tags() && !is_never_copied())
             .then_some(other)

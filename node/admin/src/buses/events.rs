@@ -56,7 +56,7 @@ pub(crate) fn open_bus(view: &State, who: &Identity, name: &str) -> Result<Arc<B
         who.expect_included(&name)?;
     }
     let bus = objects::bus(view, name)?;
-    who.expect_topics(view, [(bus.topic.instance.as_str(), bus.topic.topic.as_str())])?;
+    who.expect_matching_topics(view, [(bus.topic.instance.as_str(), bus.topic.topic.as_str())])?;
     Ok(bus)
 }
 

@@ -140,7 +140,7 @@ pub(crate) fn check(
     site.check_version(Command::Bus(BusCommand::Delete { id: object.id() }).since())?;
     who.expect_owned(whole, object)?;
     crate::http::quota::check_object(who, whole, object)?;
-    let Err(refusal) = whole.check_put(object, expected) else { return Ok(()) };
+    let Err(refusal) = whole.check_put(object, expected) else { return who.expect_object_events(whole, object) };
     if let Refusal::Bus(about) = &refusal
         && let BusRefusal::TopicOfBus { object: writer, bus } = &**about
         && [writer, &ObjectId::Bus(bus.clone())].into_iter().any(|id| *id != object.id() && !who.owns(whole, id))

@@ -128,6 +128,7 @@ impl Action<'_> {
             .insert(ANNOTATION.to_owned(), json!({ "Source": kept_source, "Sink": kept_sink }).to_string());
         let spec = validate::link(&request, &ends.view, clock::now()).map_err(Error::Invalid)?;
         self.who.expect_link(&ends.view, &spec)?;
+        self.who.expect_link_events(&ends.view, before.map(|before| &before.spec), &spec)?;
         settings_sync::expect_allowed(self.who, before.map(|before| &before.spec), &spec)?;
         let copies_too = self.who.view(ends.view.clone()).streams.values().find_map(|stream| {
             let (spec, topic) =
@@ -142,7 +143,8 @@ impl Action<'_> {
             return Err(Fault::invalid("Source.Topics", why));
         }
         ends.register(self.site, self.who).await?;
-        let spec = crate::links::topic_rights::with_origin(self.who, before.map(|before| &before.spec), spec);
+        let spec =
+            crate::links::topic_rights::with_origin(self.who, &ends.view, before.map(|before| &before.spec), spec);
         self.change(Command::put_link(spec, before.map(|before| before.version))).await?;
         if before.is_some() {
             return Ok(None);

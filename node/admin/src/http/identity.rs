@@ -25,6 +25,7 @@ use causeway_dr::context::Asker;
 use crate::http::answer::{Error, RequestFault};
 use crate::http::scope::{Scope, letters_of_link, matched, topics_of_link};
 
+pub(crate) mod events;
 mod team;
 
 /// Authenticated user of a request.
@@ -176,6 +177,18 @@ impl Identity {
     /// # Errors
     /// [`Error::Forbidden`].
     pub fn expect_topics<'a>(
+        &self,
+        view: &State,
+        named: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), Error> {
+        let named = Vec::from_iter(named);
+        self.expect_matching_topics(view, named.iter().copied())?;
+        let end = |(at, topic): (&str, &str)| Some(Endpoint { instance: Name::new(at).ok()?, topic: topic.to_owned() });
+        self.expect_own_events(view, &Vec::from_iter(named.into_iter().filter_map(end)))
+    }
+
+    /// Checks only the patterns, which is enough for putting events.
+    pub(crate) fn expect_matching_topics<'a>(
         &self,
         view: &State,
         named: impl IntoIterator<Item = (&'a str, &'a str)>,

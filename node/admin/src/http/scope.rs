@@ -91,7 +91,7 @@ pub fn topics_of_link(spec: &LinkSpec) -> Vec<Endpoint> {
 }
 
 /// Topics for the dead letters of a link's streams.
-pub(super) fn letters_of_link(view: &State, spec: &LinkSpec) -> Vec<Endpoint> {
+pub(crate) fn letters_of_link(view: &State, spec: &LinkSpec) -> Vec<Endpoint> {
     let letters = spec.policies.iter().filter_map(|policy| policy.options.delivery.dead_letters.as_ref());
     letters.filter_map(|end| Some(matched(&view.instances.get(&end.instance)?.spec, &end.topic))).collect()
 }

@@ -8,14 +8,25 @@ use std::sync::Arc;
 
 use causeway_api::about::TOPICS_CHOSEN_BY;
 use causeway_core::link::{LinkSpec, Pattern, Selection};
+use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 
 use crate::http::answer::Error;
 use crate::http::identity::Identity;
-use crate::http::scope::topics_of_link;
+use crate::http::identity::events::LIMITED_LINKS_SINCE;
+use crate::http::scope::{letters_of_link, topics_of_link};
 
-/// Notes in a new or changed link who chose its topics, if that user has no rights over topics.
-pub(crate) fn with_origin(who: &Identity, before: Option<&LinkSpec>, mut wanted: LinkSpec) -> LinkSpec {
+/// Notes in a new or changed link who chose its topics, if that user is limited.
+pub(crate) fn with_origin(who: &Identity, view: &State, before: Option<&LinkSpec>, mut wanted: LinkSpec) -> LinkSpec {
+    let is_limited = !who.sees_everything() && view.cluster_version >= LIMITED_LINKS_SINCE;
+    // A policy can send the messages of any topic elsewhere, as dead letters.
+    let letters = |link: &LinkSpec| !letters_of_link(view, link).is_empty();
+    let redirects = |before: &LinkSpec| is_limited && before.policies != wanted.policies && letters(&wanted);
+    wanted.extensions.limited_to = match before.filter(|before| selects_no_more(before, &wanted) && !redirects(before))
+    {
+        Some(before) => before.extensions.limited_to.clone(),
+        None => is_limited.then(|| who.user.clone()),
+    };
     let chosen_by = match before.filter(|before| selects_no_more(before, &wanted)) {
         Some(before) => before.about.annotations.get(TOPICS_CHOSEN_BY).cloned(),
         None => who.has_no_topics().then(|| who.user.to_string()),

@@ -36,6 +36,7 @@ pub(super) async fn of(visit: &Visit<'_>, found: &Found) -> Vec<Counterpart> {
     let mut all = Vec::new();
     if let Some(provenance) = provenance(&found.record).filter(|it| Some(it.stream.cluster) == visit.view.cluster)
         && let Some(stream) = visit.view.stream_by_id(provenance.stream.stream)
+        && !visit.is_foreign(&stream.spec.source.instance, &stream.spec.source.topic)
     {
         let lookup = limited(original(visit, stream, &provenance, found)).await;
         all.push(counterpart(visit, stream, CounterpartState::Original, found, lookup));

@@ -3,6 +3,7 @@
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::instance::ReplaceQuery;
 use causeway_api::migration::{AssessRequest, Assessment, FinishRequest, MigrationAccount, Reading};
+use causeway_api::topic_move::MoveTopics;
 
 use super::Book;
 
@@ -15,4 +16,6 @@ pub(super) fn add(book: &mut Book) {
     book.add("POST /v1/instances/NAME:replace", query, 200, vec![answer]);
     let (query, answer) = (book.query::<ChangeQuery>(), book.of::<ChangePlan>());
     book.add("POST /v1/links/NAME:refill", query, 200, vec![answer]);
+    let (parts, answer) = (book.change::<MoveTopics>(), book.of::<ChangePlan>());
+    book.add("POST /v1/links/NAME:move-topics", parts, 200, vec![answer]);
 }

@@ -43,6 +43,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
     let view = who.view(site.context.cluster.view());
     let stream = streams::find(&view, &path)?;
+    who.expect_own_events(&site.context.cluster.view(), [&stream.spec.source])?;
     let parked = view.partitions_of(stream.id).flat_map(|(id, partition)| {
         partition.parked.iter().map(|record| ParkedView {
             source: id.source.clone(),

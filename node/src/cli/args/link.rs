@@ -19,6 +19,20 @@ pub enum LinkCommand {
     Create(Box<CreateLinkArguments>),
     /// Change which topics a link selects and how they are copied; what is not given stays as it is
     Update(Box<UpdateLinkArguments>),
+    /// Move topics to another link between the same instances, with their positions and group offsets
+    MoveTopics {
+        /// The link
+        name: String,
+        /// Names of its topics, where * stands for anything
+        #[arg(required = true, value_name = "TOPIC", value_delimiter = ',')]
+        topics: Vec<Pattern>,
+        /// The link that gets them; a missing one is created with the same settings
+        #[arg(long, value_name = "LINK")]
+        to: String,
+        /// Options of every change.
+        #[command(flatten)]
+        change: Change,
+    },
     /// List links
     List,
     /// Show a link with its streams

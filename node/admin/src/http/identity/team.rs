@@ -20,7 +20,7 @@ use crate::http::scope::matched;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Team {
-    names: Vec<NamePattern>,
+    pub(super) names: Vec<NamePattern>,
     /// Those of the user, or else those with the same names. Empty for none.
     pub(super) topics: Vec<TopicPattern>,
 }
@@ -63,7 +63,7 @@ impl Team {
 
 impl Identity {
     /// Credentials with further limits own nothing.
-    fn team(&self) -> Option<&Team> {
+    pub(super) fn team(&self) -> Option<&Team> {
         self.team.as_ref().filter(|_| self.scopes.len() == 1)
     }
 
