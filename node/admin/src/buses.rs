@@ -149,8 +149,10 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
     if dry_run {
         objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
         let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
-        effects.extend(targets::test_changed(site, &object).await);
-        return Ok(json(&ChangePlan { dry_run, effects }));
+        let tests = targets::test_changed(site, &object).await;
+        let failed_tests = tests.iter().filter(|(failed, _)| *failed).map(|(_, text)| text.clone()).collect();
+        effects.extend(tests.into_iter().map(|(_, text)| text));
+        return Ok(json(&ObjectPlan { dry_run, effects, failed_tests }));
     }
     store(site, who, object, expected).await?;
     answer(site, who, &id, if expected.is_some() { StatusCode::OK } else { StatusCode::CREATED })
@@ -161,11 +163,13 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, name:
     let view = site.bus_view(&who);
     check_version(&request, find(&view, &id)?.1)?;
     who.expect_unshared(&site.context.cluster.view(), &id)?;
-    let in_use = |user| BusRefusal::InUse { object: id.clone(), user }.to_string();
+    let in_use = |user: ObjectId| {
+        let message = BusRefusal::InUse { object: id.clone(), user: user.clone() }.to_string();
+        RequestFault::new(ErrorCode::ObjectInUse, message).about(user.kind(), user.name())
+    };
     let users = Vec::from_iter(view.catalog.users_of(&id).map(in_use));
     if !users.is_empty() {
-        let fault = |message| RequestFault { code: ErrorCode::ObjectInUse, field: None, message };
-        return Err(Error::Invalid(users.into_iter().map(fault).collect()));
+        return Err(Error::Invalid(users));
     }
     let mut effects = vec![format!("{id} {} deleted", if dry_run { "would be" } else { "is" })];
     if let Object::Bus(bus) = view.check_delete(&id)? {

@@ -198,15 +198,16 @@ fn expect_unused(view: &State, name: &Name) -> Result<(), Error> {
         let goes_with_link = stream.link.as_ref().is_some_and(|member| links.contains(&&member.link));
         !goes_with_link && stream.spec.instances().any(|used| used == name)
     });
-    let streams = streams.map(|stream| format!("stream {}", stream.spec.name));
+    let streams = streams.map(|stream| ("stream", stream.spec.name.to_string()));
     let objects = view.catalog.objects().filter(|object| object.instances().contains(&name));
-    let objects = objects.map(|object| object.id().to_string());
-    let users: Vec<String> = links.iter().map(|link| format!("link {link}")).chain(streams).chain(objects).collect();
+    let objects = objects.map(|object| (object.id().kind(), object.id().name()));
+    let users: Vec<_> = links.iter().map(|link| ("link", link.to_string())).chain(streams).chain(objects).collect();
     if users.is_empty() {
         return Ok(());
     }
-    let message = format!("instance {name} is used by {}", users.join(", "));
-    Err(Error::Invalid(vec![RequestFault { code: ErrorCode::InstanceInUse, field: None, message }]))
+    let listed = Vec::from_iter(users.iter().map(|(kind, name)| format!("{kind} {name}"))).join(", ");
+    let fault = RequestFault::new(ErrorCode::InstanceInUse, format!("instance {name} is used by {listed}"));
+    Err(Error::Invalid(vec![users.iter().fold(fault, |fault, (kind, name)| fault.about(kind, name))]))
 }
 
 async fn test(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -387,8 +387,8 @@ fn objects<T: JsonSchema>(book: &mut Book, path: &str, name: &str) {
     book.add(&format!("GET {path}"), query, 200, answers);
     let answers = answers!(book, ObjectView<T>);
     book.add(&format!("GET {path}/{name}"), Parts::default(), 200, answers);
-    book.create::<T, ObjectView<T>, ChangePlan>(&format!("POST {path}"));
-    let (parts, answers) = (book.change::<T>(), answers!(book, ObjectView<T>, ChangePlan));
+    book.create::<T, ObjectView<T>, causeway_api::change::ObjectPlan>(&format!("POST {path}"));
+    let (parts, answers) = (book.change::<T>(), answers!(book, ObjectView<T>, causeway_api::change::ObjectPlan));
     book.add(&format!("PUT {path}/{name}"), parts, 200, answers);
     let (query, answers) = (book.query::<ChangeQuery>(), answers!(book, ChangePlan));
     book.add(&format!("DELETE {path}/{name}"), query, 200, answers);

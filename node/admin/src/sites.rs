@@ -153,7 +153,10 @@ fn validated(who: &Identity, body: &PutSite, (whole, view): (&State, &State)) ->
                 continue;
             }
             let Some(Link { spec, .. }) = Name::new(text).ok().and_then(|name| view.links.get(&name)) else {
-                faults.push(RequestFault::of(ErrorCode::NoSuchLink, "stages", format!("there is no link {text}")));
+                faults.push(
+                    RequestFault::of(ErrorCode::NoSuchLink, "stages", format!("there is no link {text}"))
+                        .about("link", text),
+                );
                 continue;
             };
             expect_rights(who, spec)?;

@@ -46,6 +46,19 @@ pub struct ChangePlan {
     pub effects: Vec<String>,
 }
 
+/// Answer to the dry run of an object of a bus.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ObjectPlan {
+    /// Always true.
+    pub dry_run: bool,
+    /// Consequences, one sentence each.
+    pub effects: Vec<String>,
+    /// Those of them that report a failed test of a target.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_tests: Vec<String>,
+}
+
 /// The answer of `GET /v1/version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

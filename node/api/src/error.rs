@@ -33,13 +33,28 @@ pub struct ErrorBody {
     pub field: Option<String>,
     /// Path of the code's page at the node, as `/errors/CWY-0102`.
     pub help: String,
+    /// Objects that are missing, or that use the one to be deleted, as `link/dr` or `event-stream/audit`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<String>,
+}
+
+/// An entry of [`ErrorBody::objects`].
+#[must_use]
+pub fn object(kind: &str, name: impl std::fmt::Display) -> String {
+    format!("{}/{name}", kind.replace(' ', "-"))
 }
 
 impl ErrorBody {
     /// The body for a code, with its documentation page.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>, field: Option<&str>) -> Self {
-        Self { code: code.to_string(), message: message.into(), field: field.map(str::to_owned), help: help(code) }
+        Self {
+            code: code.to_string(),
+            message: message.into(),
+            field: field.map(str::to_owned),
+            help: help(code),
+            objects: Vec::new(),
+        }
     }
 }
 

@@ -428,6 +428,9 @@ pub struct Finding {
     pub kind: FindingKind,
     /// Subject of the check: `name server 10.0.0.5:9876`, `broker-a`, `create topic`.
     pub subject: String,
+    /// Address of the name server, if that is the subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_server: Option<String>,
     /// Its result.
     pub verdict: Verdict,
     /// The finding, in one sentence.

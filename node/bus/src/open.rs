@@ -51,7 +51,7 @@ impl<'a> Revealed<'a> {
     }
 
     fn refuse(&mut self, code: ErrorCode, parameter: &str, message: impl ToString) {
-        self.faults.push(Fault { code, parameter: parameter.to_owned(), message: message.to_string() });
+        self.faults.push(Fault::new(code, parameter, message));
     }
 
     fn reveal(&mut self, name: &str, setting: &Setting) -> Option<Zeroizing<String>> {
@@ -64,7 +64,7 @@ impl<'a> Revealed<'a> {
                     let why = format!(
                         "there is no secret {secret}: an administrator sets it with causeway secret set {secret}"
                     );
-                    self.refuse(ErrorCode::NoSuchObject, name, why);
+                    self.faults.push(Fault::no_object(name, "secret", secret, why));
                     return None;
                 }
             },
@@ -121,7 +121,7 @@ impl<'a> Revealed<'a> {
                 let why = format!(
                     "there is no connection {name}: create it with causeway connection create {name} --type {kind}"
                 );
-                self.refuse(ErrorCode::NoSuchObject, "connection", why);
+                self.faults.push(Fault::no_object("connection", "connection", name, why));
             }
         }
     }
@@ -157,7 +157,7 @@ impl<'a> Revealed<'a> {
 pub(crate) fn not_built(kind: &str) -> Fault {
     let message =
         format!("this build has no {kind}: install it with cargo install --path node --locked --features {kind}");
-    Fault { code: ErrorCode::InvalidRequest, parameter: String::new(), message }
+    Fault::new(ErrorCode::InvalidRequest, "", message)
 }
 
 pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec) -> Result<Opened, Vec<Fault>> {
@@ -173,11 +173,17 @@ pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec)
                 revealed.add_constant("method", &Setting::Text(destination.method.clone()));
                 destination.connection.iter().for_each(|name| revealed.add_connection("http", name));
             }
-            None => revealed.refuse(ErrorCode::NoSuchObject, "destination", format!("there is no destination {name}")),
+            None => {
+                let why = format!("there is no destination {name}");
+                revealed.faults.push(Fault::no_object("destination", "destination", name, why));
+            }
         },
         Some(ObjectId::Bus(name)) => match catalog.buses.get(name) {
             Some(found) => bus = Some(&found.spec),
-            None => revealed.refuse(ErrorCode::NoSuchObject, "bus", format!("there is no bus {name}")),
+            None => {
+                let why = format!("there is no bus {name}");
+                revealed.faults.push(Fault::no_object("bus", "bus", name, why));
+            }
         },
         _ => {}
     }
@@ -243,8 +249,8 @@ pub(crate) fn hide_secrets(secrets: &[Zeroizing<String>], text: &str) -> String 
 
 pub(crate) fn first_fault(faults: Vec<Fault>) -> RequestError {
     match faults.into_iter().next() {
-        Some(Fault { code, parameter, message }) if parameter.is_empty() => RequestError::new(code, message),
-        Some(Fault { code, parameter, message }) => RequestError::new(code, format!("{parameter}: {message}")),
+        Some(Fault { code, parameter, message, .. }) if parameter.is_empty() => RequestError::new(code, message),
+        Some(Fault { code, parameter, message, .. }) => RequestError::new(code, format!("{parameter}: {message}")),
         None => RequestError::new(ErrorCode::InvalidRequest, "its settings are incomplete"),
     }
 }

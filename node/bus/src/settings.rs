@@ -31,7 +31,7 @@ use crate::Buses;
 use crate::credentials::masked_url;
 use crate::open::{Revealed, not_built};
 
-pub use causeway_targets::parameters::Fault;
+pub use causeway_targets::parameters::{Fault, Missing};
 
 pub use self::event_stream::shown_event_stream;
 pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
@@ -59,7 +59,7 @@ impl<'a> Checker<'a> {
     }
 
     fn add(&mut self, code: ErrorCode, field: &str, message: impl ToString) {
-        self.faults.push(Fault { code, parameter: field.to_owned(), message: message.to_string() });
+        self.faults.push(Fault::new(code, field, message));
     }
 
     fn refuse(&mut self, field: &str, message: impl ToString) {
@@ -69,10 +69,11 @@ impl<'a> Checker<'a> {
     /// Adds the faults of parameters below a field, unless such a parameter has one already.
     fn add_below(&mut self, field: &str, faults: Vec<Fault>) {
         let before = self.faults.len();
-        for Fault { code, parameter, message } in faults {
-            let field = [field, &parameter].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(".");
+        for fault in faults {
+            let field =
+                [field, &fault.parameter].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(".");
             if !self.faults.iter().take(before).any(|known| known.parameter == field) {
-                self.add(code, &field, message);
+                self.faults.push(Fault { parameter: field, ..fault });
             }
         }
     }
@@ -106,7 +107,7 @@ impl<'a> Checker<'a> {
     fn existing_bus(&mut self, field: &str, text: &str) -> Option<Name> {
         let name = self.name(field, text)?;
         if !self.view.catalog.buses.contains_key(&name) {
-            self.add(ErrorCode::NoSuchObject, field, format_args!("there is no bus {name}"));
+            self.faults.push(Fault::no_object(field, "bus", &name, format!("there is no bus {name}")));
         }
         Some(name)
     }
@@ -117,7 +118,9 @@ impl<'a> Checker<'a> {
         let registered = Name::new(instance.trim()).ok().and_then(|name| self.view.instances.get(&name));
         match registered {
             None => {
-                self.add(ErrorCode::NoSuchInstance, &at("instance"), format_args!("there is no instance {instance:?}"))
+                let why = format!("there is no instance {instance:?}");
+                let fault = Fault::no_object(&at("instance"), "instance", instance.trim(), why);
+                self.faults.push(Fault { code: ErrorCode::NoSuchInstance, ..fault });
             }
             Some(found) if self.view.uses_grpc(&found.spec.name) => {
                 self.refuse(

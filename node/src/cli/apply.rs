@@ -12,6 +12,7 @@ use std::io::{IsTerminal as _, stdin};
 
 use causeway_admin::difference::differences;
 use causeway_api::CreateStream;
+use causeway_api::error::object;
 use causeway_core::audit::Change;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::InstanceIdentity;
@@ -333,6 +334,7 @@ fn declared<T: PartialEq>(wanted: Option<T>, present: Option<&T>, nothing: T) ->
 
 /// Sends all steps to the node as a dry run, and collects the faults. Returns the steps that cannot be checked yet.
 fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, Failure> {
+    const MISSING: [ErrorCode; 3] = [ErrorCode::NoSuchObject, ErrorCode::NoSuchInstance, ErrorCode::NoSuchLink];
     let new =
         steps.iter().filter(|step| step.version.is_none() && !step.deleted).map(|step| (step.kind, step.name.as_str()));
     let new: Vec<(Kind, &str)> = new.collect();
@@ -350,19 +352,19 @@ fn check<'a>(session: &mut Session, steps: &'a [Step]) -> Result<Vec<&'a Step>, 
     let (unchecked, ready): (Vec<_>, Vec<_>) = steps.iter().filter(|step| !step.deleted).partition(|step| waits(step));
     for step in ready {
         let plan = step.ask(session, true).inspect(|plan| links::warn(session, plan));
-        let effects =
-            plan.iter().filter_map(|plan| plan.get("effects")?.as_array()).flatten().filter_map(Value::as_str);
-        effects.filter(|effect| effect.contains(" fails its test: ")).for_each(|failed| session.screen.remark(failed));
+        let failed =
+            plan.iter().filter_map(|plan| plan.get("failed_tests")?.as_array()).flatten().filter_map(Value::as_str);
+        failed.for_each(|failed| session.screen.remark(failed));
         let refusal = |plan| stream::refusal(&plan).map(|failure| step.named(failure));
         let Some(mut failure) = plan.map_or_else(Some, refusal) else { continue };
         if matches!(step.kind, Kind::Site | Kind::OfBus(_)) {
             // The node does not know yet what the file creates or allows before this object.
             let is_listed = steps.iter().any(|step| step.kind == Kind::AllowList);
             failure.faults.retain(|fault| {
+                // Nodes of 0.2.0 do not name the object.
                 let is_new = |(kind, name): &(Kind, &str)| {
-                    let words: Vec<&str> =
-                        fault.message.split([' ', ':', '"']).filter(|word| !word.is_empty()).collect();
-                    words.windows(3).any(|words| words == ["no", kind.word(), name])
+                    MISSING.iter().any(|code| fault.code == code.to_string())
+                        && fault.objects.iter().all(|missing| *missing == object(kind.word(), name))
                 };
                 let may_be_allowed = is_listed && fault.code == ErrorCode::DestinationNotAllowed.to_string();
                 !may_be_allowed && !new.iter().any(is_new)

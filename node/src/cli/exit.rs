@@ -285,8 +285,13 @@ mod tests {
 
     #[test]
     fn a_code_of_a_newer_node_falls_back_to_the_status() {
-        let body =
-            |code: &str| ErrorBody { code: code.to_owned(), message: "m".to_owned(), field: None, help: String::new() };
+        let body = |code: &str| ErrorBody {
+            code: code.to_owned(),
+            message: "m".to_owned(),
+            field: None,
+            help: String::new(),
+            objects: Vec::new(),
+        };
         for (status, number) in [(404, 3), (409, 5), (503, 6), (504, 7), (500, 1), (403, 4)] {
             let answer = ErrorAnswer { error: body("CWY-0999"), faults: Vec::new() };
             assert_eq!(Failure::answered(status, answer).exit.number(), number, "{status}");

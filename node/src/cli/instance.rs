@@ -367,7 +367,7 @@ pub fn findings(findings: &[Finding]) -> Table {
 /// Address of a name server that does not respond as one.
 fn unanswered(test: &InstanceTest) -> Option<&str> {
     let unanswered = |finding: &&Finding| finding.kind == FindingKind::Reachable && finding.verdict == Verdict::Failed;
-    test.findings.iter().filter(unanswered).find_map(|finding| finding.subject.strip_prefix("name server "))
+    test.findings.iter().filter(unanswered).find_map(|finding| finding.name_server.as_deref())
 }
 
 /// Result of a test in one line.

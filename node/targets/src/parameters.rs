@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_rules::json::Json;
-use causeway_rules::transform::{Expression, FieldSpecification};
+use causeway_rules::transform::{Expression, FieldSpecification, Reason};
 use http::Uri;
 use zeroize::Zeroizing;
 
@@ -27,6 +27,31 @@ pub struct Fault {
     pub code: ErrorCode,
     pub parameter: String,
     pub message: String,
+    pub missing: Option<Missing>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Missing {
+    /// The parameter itself.
+    Value,
+    /// Kind and name of the object that it names.
+    Object(&'static str, String),
+}
+
+impl Fault {
+    pub fn new(code: ErrorCode, parameter: &str, message: impl ToString) -> Self {
+        Self { code, parameter: parameter.to_owned(), message: message.to_string(), missing: None }
+    }
+
+    #[must_use]
+    pub fn no_value(parameter: &str) -> Self {
+        Self { missing: Some(Missing::Value), ..Self::new(ErrorCode::InvalidRequest, parameter, "it is missing") }
+    }
+
+    pub fn no_object(parameter: &str, kind: &'static str, name: impl ToString, message: String) -> Self {
+        let missing = Some(Missing::Object(kind, name.to_string()));
+        Self { missing, ..Self::new(ErrorCode::NoSuchObject, parameter, message) }
+    }
 }
 
 pub struct Parameters {
@@ -47,7 +72,7 @@ impl Parameters {
 
     pub fn refuse(&mut self, parameter: &str, message: impl Into<String>) {
         let (code, parameter) = (ErrorCode::InvalidRequest, parameter.to_owned());
-        self.faults.push(Fault { code, parameter, message: message.into() });
+        self.faults.push(Fault { code, parameter, message: message.into(), missing: None });
     }
 
     /// Returns the value, or records the fault.
@@ -75,7 +100,10 @@ impl Parameters {
 
     /// A value that must be there.
     pub fn required<T>(&mut self, name: &str, value: Option<T>) -> Option<T> {
-        self.checked(name, value, "it is missing")
+        if value.is_none() {
+            self.faults.push(Fault::no_value(name));
+        }
+        value
     }
 
     /// A constant that must be there.
@@ -104,9 +132,11 @@ impl Parameters {
         match Expression::compile(&self.specification(name)?) {
             Ok(expression) => Some(expression),
             Err(faults) => {
-                for fault in faults {
-                    let why = fault.to_string().replace("add it to the Value", "write a path, as in ${$.data.id}");
-                    self.refuse(name, why.trim_start_matches("Body."));
+                for mut fault in faults {
+                    if let Reason::UnknownVariable(variable) = fault.reason {
+                        fault.reason = Reason::NotAPath(variable);
+                    }
+                    self.refuse(name, format!("{fault:#}"));
                 }
                 None
             }
@@ -160,7 +190,7 @@ impl Parameters {
     fn expect_allowed(&mut self, name: &str, address: &Address) {
         if let Err(error) = self.guard.check(address) {
             let (code, parameter) = (ErrorCode::DestinationNotAllowed, name.to_owned());
-            self.faults.push(Fault { code, parameter, message: error.to_string() });
+            self.faults.push(Fault { code, parameter, message: error.to_string(), missing: None });
         }
     }
 }

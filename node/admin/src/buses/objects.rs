@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use actix_web::web::Payload;
 use causeway_bus::cloud_event::NewEvent;
+use causeway_bus::settings::Missing;
 use causeway_bus::settings::{Checker, Fault};
 use causeway_bus::topics::Written;
 use causeway_core::bus::{BusCommand, BusRefusal, BusSpec, EventSource, Object, ObjectId, Offsets, RuleId};
@@ -112,7 +113,11 @@ impl Noun {
 }
 
 pub(crate) fn invalid(faults: Vec<Fault>) -> Error {
-    let fault = |Fault { code, parameter, message }| RequestFault {
+    let fault = |Fault { code, parameter, message, missing }| RequestFault {
+        objects: match missing {
+            Some(Missing::Object(kind, name)) => vec![causeway_api::error::object(kind, name)],
+            _ => Vec::new(),
+        },
         code,
         field: Some(parameter).filter(|field: &String| !field.is_empty()),
         message,

@@ -63,8 +63,8 @@ async fn test(site: Data<AppState>, who: Identity, request: HttpRequest, payload
     Ok(json(&site.context.buses.test(&spec, TEST_TIMEOUT).await))
 }
 
-/// A sentence about each new or changed target of an object. A failure refuses nothing: its server may come later.
-pub(super) async fn test_changed(site: &AppState, object: &Object) -> Vec<String> {
+/// Whether each new or changed target fails, and a sentence. A failure refuses nothing: its server may come later.
+pub(super) async fn test_changed(site: &AppState, object: &Object) -> Vec<(bool, String)> {
     let mut targets = match object {
         Object::Rule(rule) => rule
             .targets
@@ -78,11 +78,11 @@ pub(super) async fn test_changed(site: &AppState, object: &Object) -> Vec<String
     let permit = site.probe_permit();
     join_all(targets.into_iter().map(async |(id, spec)| {
         if let Err(busy) = &permit {
-            return format!("{id} is not tested: {busy}");
+            return (false, format!("{id} is not tested: {busy}"));
         }
         match site.context.buses.test(spec, PLAN_TIMEOUT).await {
-            TargetTest { passed: true, finding } => format!("{id} passes its test: {finding}"),
-            TargetTest { passed: false, finding } => format!("{id} fails its test: {finding}"),
+            TargetTest { passed: true, finding } => (false, format!("{id} passes its test: {finding}")),
+            TargetTest { passed: false, finding } => (true, format!("{id} fails its test: {finding}")),
         }
     }))
     .await

@@ -268,18 +268,19 @@ fn conflict(code: &str, message: String) -> Fault {
 
 /// All faults of an object in one message, with the code of the first. `kind` begins the code for a wrong name.
 fn refused(kind: &str, faults: &[settings::Fault]) -> Fault {
-    let code = faults.first().map(|settings::Fault { code, parameter, message }| match (*code, parameter.as_str()) {
-        (ErrorCode::InvalidFilter, "pattern") => "EventRuleFilterPatternSchemaError".to_owned(),
-        (ErrorCode::NameTaken, _) => "EventRuleTargetIdDuplicate".to_owned(),
-        (_, "name") => format!("{kind}NameInvalid"),
-        (_, field) if field.starts_with("targets[") && field.ends_with("].type") => {
-            "EventTargetClassNotExist".to_owned()
-        }
-        (_, field) if field.starts_with("targets[") && message == "it is missing" => {
-            "EventTargetMissingAttribute".to_owned()
-        }
-        _ => "InvalidArgument".to_owned(),
-    });
+    let code =
+        faults.first().map(|settings::Fault { code, parameter, missing, .. }| match (*code, parameter.as_str()) {
+            (ErrorCode::InvalidFilter, "pattern") => "EventRuleFilterPatternSchemaError".to_owned(),
+            (ErrorCode::NameTaken, _) => "EventRuleTargetIdDuplicate".to_owned(),
+            (_, "name") => format!("{kind}NameInvalid"),
+            (_, field) if field.starts_with("targets[") && field.ends_with("].type") => {
+                "EventTargetClassNotExist".to_owned()
+            }
+            (_, field) if field.starts_with("targets[") && *missing == Some(settings::Missing::Value) => {
+                "EventTargetMissingAttribute".to_owned()
+            }
+            _ => "InvalidArgument".to_owned(),
+        });
     let messages: Vec<String> = faults.iter().map(|fault| format!("{}: {}", fault.parameter, fault.message)).collect();
     Fault::of(&code.unwrap_or_default(), messages.join("; "))
 }

@@ -8,7 +8,9 @@ use std::io::Write as _;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ETAG, IF_MATCH, RETRY_AFTER, WWW_AUTHENTICATE};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use causeway_api::error::object;
 use causeway_api::error::{ErrorAnswer, ErrorBody};
+use causeway_core::bus::BusRefusal;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
@@ -27,12 +29,26 @@ pub struct RequestFault {
     pub field: Option<String>,
     /// Description of the fault, and the expected value.
     pub message: String,
+    /// See [`ErrorBody::objects`].
+    pub objects: Vec<String>,
 }
 
 impl RequestFault {
     #[must_use]
     pub fn of(code: ErrorCode, field: &str, message: impl Into<String>) -> Self {
-        Self { code, field: Some(field.to_owned()), message: message.into() }
+        Self { field: Some(field.to_owned()), ..Self::new(code, message) }
+    }
+
+    /// A fault of no single field.
+    #[must_use]
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, field: None, message: message.into(), objects: Vec::new() }
+    }
+
+    #[must_use]
+    pub fn about(mut self, kind: &str, name: impl std::fmt::Display) -> Self {
+        self.objects.push(object(kind, name));
+        self
     }
 }
 
@@ -137,17 +153,34 @@ impl Error {
         }
     }
 
+    fn object(&self) -> Option<String> {
+        let Self::Refused(refusal) = self else { return None };
+        Some(match refusal {
+            Refusal::NoSuchInstance(instance) | Refusal::NetworkInUse { instance, .. } => object("instance", instance),
+            Refusal::NoSuchLink(link) => object("link", link),
+            Refusal::NetworkUsedByStream { stream, .. } => object("stream", stream),
+            Refusal::Bus(refusal) if let BusRefusal::Missing(id) = &**refusal => object(id.kind(), id.name()),
+            _ => return None,
+        })
+    }
+
     #[must_use]
     pub fn answer(&self) -> ErrorAnswer {
         let several = match self {
             Self::Invalid(faults) => {
-                let body = |fault: &RequestFault| ErrorBody::new(fault.code, &fault.message, fault.field.as_deref());
+                let body = |fault: &RequestFault| ErrorBody {
+                    objects: fault.objects.clone(),
+                    ..ErrorBody::new(fault.code, &fault.message, fault.field.as_deref())
+                };
                 ErrorAnswer::of(faults.iter().map(body).collect())
             }
             _ => None,
         };
         several.unwrap_or_else(|| ErrorAnswer {
-            error: ErrorBody::new(self.code(), self.to_string(), None),
+            error: ErrorBody {
+                objects: Vec::from_iter(self.object()),
+                ..ErrorBody::new(self.code(), self.to_string(), None)
+            },
             faults: Vec::new(),
         })
     }

@@ -79,7 +79,12 @@ pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> 
 }
 
 fn invalid(field: Option<String>, message: &str) -> Error {
-    let fault = super::answer::RequestFault { code: ErrorCode::InvalidRequest, field, message: message.to_owned() };
+    let fault = super::answer::RequestFault {
+        code: ErrorCode::InvalidRequest,
+        field,
+        message: message.to_owned(),
+        objects: Vec::new(),
+    };
     Error::Invalid(vec![fault])
 }
 

@@ -215,7 +215,7 @@ fn server(
     another_answers: bool,
 ) -> Finding {
     let (kind, subject) = (FindingKind::Reachable, format!("name server {address}"));
-    match answer {
+    let finding = match answer {
         Ok(Reply::IsProxy) => match role {
             Role::Administers => {
                 let message =
@@ -244,7 +244,8 @@ fn server(
             let verdict = if another_answers { Verdict::Warning } else { Verdict::Failed };
             failure(kind, subject, verdict, &error)
         }
-    }
+    };
+    Finding { name_server: Some(address.to_string()), ..finding }
 }
 
 async fn permissions(client: &Client, wanted: Option<&str>, is_included: Included<'_>) -> Vec<Finding> {
@@ -342,7 +343,7 @@ pub(crate) fn row(
     verdict: Verdict,
     message: impl Into<String>,
 ) -> Finding {
-    Finding { kind, subject: subject.into(), verdict, message: message.into(), error: None }
+    Finding { kind, subject: subject.into(), name_server: None, verdict, message: message.into(), error: None }
 }
 
 /// Finding for an error.

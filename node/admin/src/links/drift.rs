@@ -110,11 +110,7 @@ fn shown<'a>(context: &AdminContext, link: &Link, look: &'a DriftReport) -> Vec<
 fn acl_file(body: &[u8], with_users: bool) -> Result<Option<AclFile>, Error> {
     let request: Option<AlignRequest> = if body.trim_ascii().is_empty() { None } else { parse_json(body)? };
     let Some(file) = request.and_then(|request| request.acl_file) else { return Ok(None) };
-    let fault = |field, message: &str| RequestFault {
-        code: ErrorCode::InvalidRequest,
-        field: Some(field),
-        message: message.to_owned(),
-    };
+    let fault = |field: String, message: &str| RequestFault::of(ErrorCode::InvalidRequest, &field, message);
     let mut faults = Vec::from_iter((!with_users).then(|| fault("acl_file".to_owned(), "it needs with_users=true")));
     for (name, account) in &file.accounts {
         let field = || format!("acl_file.accounts.{name}");

@@ -154,6 +154,6 @@ async fn begin(app: &AppState, who: &Identity, found: (SitePreview, LinkPlans), 
 
 /// Fails with all reasons, if there are any.
 pub(super) fn refuse_for(reasons: Vec<String>) -> Result<(), Error> {
-    let fault = |message| RequestFault { code: ErrorCode::CannotSwitch, field: None, message };
+    let fault = |message| RequestFault::new(ErrorCode::CannotSwitch, message);
     if reasons.is_empty() { Ok(()) } else { Err(Error::Invalid(reasons.into_iter().map(fault).collect())) }
 }

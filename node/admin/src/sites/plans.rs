@@ -59,7 +59,7 @@ pub(super) fn expect_valid(view: &State, site: &Site, plan: &SitePlan) -> Result
     if changes.is_empty() {
         return Ok(());
     }
-    let fault = |message| RequestFault { code: ErrorCode::VersionConflict, field: None, message };
+    let fault = |message| RequestFault::new(ErrorCode::VersionConflict, message);
     Err(Error::Invalid(changes.into_iter().map(fault).collect()))
 }
 

@@ -128,7 +128,7 @@ impl Checker<'_> {
             |name: &str| known.iter().find(|(known, _)| known.name == name)?.1.value.as_ref().map(ToString::to_string);
         let mut required = |name: &str| {
             if text(name).is_none() {
-                self.refuse(&at(name), "it is missing");
+                self.faults.push(super::Fault::no_value(&at(name)));
             }
             text(name)
         };

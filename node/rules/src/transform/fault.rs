@@ -51,9 +51,13 @@ pub struct Fault {
     pub reason: Reason,
 }
 
+/// The alternate form leaves the field out.
 impl fmt::Display for Fault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}.{:?}", self.field, self.member)?;
+        if !out.alternate() {
+            write!(out, "{}.", self.field)?;
+        }
+        write!(out, "{:?}", self.member)?;
         if let Some(variable) = &self.variable {
             write!(out, ", variable {variable}")?;
         }
@@ -112,6 +116,9 @@ pub enum Reason {
     /// A placeholder names an unknown variable.
     #[error("there is no variable {0:?}: add it to the Value, or write $${{ for the text ${{")]
     UnknownVariable(String),
+    /// The same in a parameter of a target, where paths are written into the template.
+    #[error("there is no variable {0:?}: write a path, as in ${{$.data.id}}, or write $${{ for the text ${{")]
+    NotAPath(String),
     /// The template begins like JSON but is not.
     #[error("the template begins like JSON, but {0} is missing here; a text that is not JSON begins with ${{:-}}")]
     TemplateNotJson(&'static str),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use causeway_api::error::ErrorBody;
+use causeway_api::error::{ErrorBody, object};
 use causeway_core::error_code::ErrorCode;
 use serde_json::{Value, json};
 
@@ -20,9 +20,6 @@ use crate::cli::table::{Column, Table};
 const MOST_NAMED: usize = 20;
 
 const IN_USE: [ErrorCode; 3] = [ErrorCode::ObjectInUse, ErrorCode::InstanceInUse, ErrorCode::NetworkInUse];
-/// Kinds of objects that use others.
-const USERS: [&str; 9] =
-    ["instance", "link", "stream", "bus", "rule", "source", "event-stream", "connection", "destination"];
 
 /// All objects of a declaration, each before those that it may use.
 fn names(declared: &Declaration) -> Vec<(Kind, String)> {
@@ -75,13 +72,10 @@ pub(super) fn lacking(session: &mut Session, declared: &Declaration, prunes: boo
 
 /// Fails if something that stays as it is uses an object that `--prune` deletes. The node names the users.
 pub(super) fn check(session: &Session, steps: &[Step]) -> Result<(), Failure> {
-    let touched: BTreeSet<_> = steps.iter().map(|step| (step.kind.word(), step.name.as_str())).collect();
+    let touched: BTreeSet<_> = steps.iter().map(|step| object(step.kind.word(), &step.name)).collect();
     let is_resolved = |fault: &ErrorBody| {
-        let message = fault.message.replace("event stream ", "event-stream ");
-        let words = Vec::from_iter(message.split([' ', ',', ':']).filter(|word| !word.is_empty()));
-        let mut named =
-            words.iter().copied().zip(words.iter().copied().skip(1)).filter(|(word, _)| USERS.contains(word));
-        IN_USE.iter().any(|code| fault.code == code.to_string()) && named.all(|object| touched.contains(&object))
+        IN_USE.iter().any(|code| fault.code == code.to_string())
+            && fault.objects.iter().all(|user| touched.contains(user))
     };
     // The site of a link is not named.
     let changes_sites = steps.iter().any(|step| step.kind == Kind::Site);
