@@ -6,7 +6,6 @@
 mod command;
 mod dead_letters;
 mod event_stream;
-mod foreign;
 mod moved;
 mod reader;
 mod spec;
@@ -24,7 +23,6 @@ use crate::topic::Endpoint;
 pub use self::command::{BusCommand, BusRefusal, Decision, Report};
 pub use self::dead_letters::{ClosedLetters, ClosedSpan};
 pub use self::event_stream::{EventSource, EventStreamSpec, EventStreamSpecExtensions};
-pub use self::foreign::ForeignEvents;
 pub use self::moved::{LeftQueue, Moved, Translation};
 pub use self::reader::{
     Counts, Offsets, Position, Problem, Progress, Reader, ReaderExtensions, ReaderId, Replay, Skip, Stop,

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::chores::{ChoreCommand, DeletedTopic};
 pub use self::recovery::{ComparedPartition, ComparedStream, RecoveryCommand};
-pub use self::topic_move::{MoveRefusal, TopicMove};
+pub use self::topic_move::TopicMove;
 use crate::about::About;
 use crate::delivery::Delivery;
 use crate::extension::extensions;

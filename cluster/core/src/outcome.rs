@@ -2,6 +2,7 @@
 
 mod shape;
 mod site;
+mod topic_move;
 
 use std::fmt;
 
@@ -9,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 pub use self::shape::ShapeRefusal;
 pub use self::site::SiteRefusal;
+pub use self::topic_move::MoveRefusal;
 use crate::bus::BusRefusal;
 use crate::error_code::ErrorCode;
 use crate::fault::Fault;
 use crate::ids::{Epoch, NodeId, StreamId};
-use crate::link::MoveRefusal;
 use crate::name::Name;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

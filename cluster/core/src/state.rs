@@ -13,6 +13,7 @@ mod broker;
 mod catalog;
 mod chores;
 mod ending;
+mod foreign_events;
 pub(crate) mod frozen;
 mod group_offset;
 mod instance;
@@ -42,6 +43,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::foreign_events::ForeignEvents;
 use self::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::bus::{Catalog, EventStreamSpec, Reader, ReaderId, Stored};

@@ -7,12 +7,10 @@ use std::collections::BTreeSet;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::instance::InstanceSpec;
-use causeway_core::link::{
-    ComparedStream, Direction, Link, LinkSpec, MoveRefusal, Pattern, RecoveryCommand, Selection, TopicMove,
-};
+use causeway_core::link::{ComparedStream, Direction, Link, LinkSpec, Pattern, RecoveryCommand, Selection};
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind::{self, Failover, Switchover};
-use causeway_core::outcome::{Outcome, Refusal, ShapeRefusal, SwitchRefusal};
+use causeway_core::outcome::{MoveRefusal, Outcome, Refusal, ShapeRefusal, SwitchRefusal};
 use causeway_core::state::State;
 use causeway_core::topic::{Endpoint, StartPosition};
 
@@ -297,7 +295,7 @@ fn streams_are_kept_only_after_their_comparison() {
 
 impl Replica {
     fn move_topics(&mut self, from: &str, topic: &str, to: &str) -> Option<Refusal> {
-        let wanted = TopicMove::plan(&self.state, &name(from), &name(to), &[Pattern::new(topic).unwrap()]).unwrap();
+        let wanted = self.state.plan_move(&self.link(from), &name(to), &[Pattern::new(topic).unwrap()]).unwrap();
         let before = self.state.clone();
         let Outcome::Refused(refusal) = self.apply(Command::MoveTopics(wanted.into())) else { return None };
         assert_eq!(self.state, before, "{refusal}");

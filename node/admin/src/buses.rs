@@ -13,7 +13,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::{self, Data, Path, Payload};
 use causeway_api::ChangePlan;
 use causeway_api::bus::{AllowList, Decide, ObjectView, ReaderStatus};
-use causeway_api::change::{ChangeQuery, List, ListQuery};
+use causeway_api::change::{ChangeQuery, List, ListQuery, ObjectPlan};
 use causeway_bus::settings::Checker;
 use causeway_bus::status;
 use causeway_core::bus::{BusCommand, BusRefusal, Decision, Object, ObjectId, ReaderId, Skip};

@@ -247,7 +247,7 @@ impl CreateLink {
             failover_rule: self.failover_rule.and_then(FailoverRuleSettings::into_rule),
             rate_limit: self.rate_limit.unwrap_or_default().into(),
             sync_settings: self.sync_settings.unwrap_or_default(),
-            extensions: LinkSpecExtensions { starts_switched, limited_to: _ },
+            extensions: LinkSpecExtensions { starts_switched, limited_to: None },
         }
     }
 }

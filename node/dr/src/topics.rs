@@ -17,13 +17,13 @@ pub mod sync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use causeway_core::bus::{BusSpec, ForeignEvents, Object};
+use causeway_core::bus::{BusSpec, Object};
 use causeway_core::delayed::{is_delay_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
 use causeway_core::link::{CopyDirection, Direction, FoundTopic, LinkSpec, TopicMapping};
 use causeway_core::name::Name;
-use causeway_core::state::State;
+use causeway_core::state::{ForeignEvents, State};
 use causeway_core::topic::Endpoint;
 use causeway_replication::message_types::refused;
 use causeway_replication::namespace;

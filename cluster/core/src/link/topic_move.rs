@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LinkSpec, Pattern, Selection};
+use super::{Link, LinkSpec, Pattern, Selection};
 use crate::name::Name;
-use crate::outcome::Refusal;
+use crate::outcome::MoveRefusal;
 use crate::pattern;
-use crate::state::State;
 use crate::topic::DEAD_LETTER_PREFIX;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,35 +22,15 @@ pub struct TopicMove {
     pub topics: BTreeSet<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum MoveRefusal {
-    #[error("link {link} has no topic {topic}: `causeway link show {link}` lists its topics")]
-    NoTopic { link: Name, topic: String },
-    #[error("link {0} is not another link with the same source, target and direction: name a new link")]
-    OtherInstances(Name),
-    #[error("link {link} excludes topic {topic}: change its --exclude first, or name a new link")]
-    Excluded { link: Name, topic: String },
-    #[error("link {link} would rename, filter or transform topic {topic} differently: name a new link")]
-    OtherCopies { link: Name, topic: String },
-    #[error("topic {topic} has its primary at {primary}, and link {link} has not: move it alone to a new link")]
-    OtherPrimary { link: Name, topic: String, primary: Name },
-    #[error("link {0} has been through other failovers or refills than these topics: name a new link")]
-    OtherPast(Name),
-    #[error("link {0} fences users, and only it can lift that fence: switch back without --fence-users first")]
-    Fenced(Name),
-    #[error("link {0} follows another link to other instances: switch back first")]
-    Following(Name),
-    /// The link is not named, because the user may not see it.
-    #[error("another link keeps the position of topic {0}: move it with `causeway link move-topics`")]
-    Held(String),
-}
-
 impl TopicMove {
-    /// Plans the move of the topics that match. An excluded topic moves if it is named, also by the pattern that
+    /// Selects among `all` topics of a link. An excluded topic moves if it is named, also by the pattern that
     /// excludes it, or if the other link selects it.
-    pub fn plan(state: &State, from: &Name, to: &Name, patterns: &[Pattern]) -> Result<Self, Refusal> {
-        let (link, present) =
-            (state.links.get(from).ok_or_else(|| Refusal::NoSuchLink(from.clone()))?, state.links.get(to));
+    pub(crate) fn plan(
+        link: &Link,
+        all: &BTreeSet<&String>,
+        (to, present): (&Name, Option<&Link>),
+        patterns: &[Pattern],
+    ) -> Result<Self, MoveRefusal> {
         let new = || {
             let (topics, dead_letters, about) = Default::default();
             LinkSpec { name: to.clone(), topics, dead_letters, about, ..link.spec.clone() }
@@ -63,9 +42,6 @@ impl TopicMove {
             to_version: present.map(|present| present.version),
             topics: BTreeSet::new(),
         };
-        let streams = state.streams_of_link(from).filter(|stream| !stream.keeps_delayed());
-        let all = streams.filter_map(|stream| Some(&stream.link.as_ref()?.topic)).chain(link.extensions.pending.keys());
-        let all = BTreeSet::from_iter(all);
         for typed in patterns {
             let (prefix, before, giver, taker) = match typed.0.starts_with(DEAD_LETTER_PREFIX) {
                 true => (
@@ -84,7 +60,7 @@ impl TopicMove {
             let names = names.filter(|name| !name.starts_with(DEAD_LETTER_PREFIX) && pattern.matches(name));
             let names = Vec::from_iter(names.filter(is_wanted));
             if names.is_empty() {
-                return Err(MoveRefusal::NoTopic { link: from.clone(), topic: typed.0.clone() }.into());
+                return Err(MoveRefusal::NoTopic { link: link.spec.name.clone(), topic: typed.0.clone() });
             }
             taker.add(&pattern, &names, before);
             giver.remove(&pattern);

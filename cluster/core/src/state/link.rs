@@ -220,6 +220,9 @@ impl State {
         if self.link_stream(&link, &found.source).is_some() || link.extensions.deleted.contains_key(&found.topic) {
             return Ok(Outcome::Done);
         }
+        if self.adopt(&link, found, entry)? {
+            return Ok(Outcome::Done);
+        }
         let name =
             link.stream_name(found, |name| self.streams.contains_key(name) || self.catalog.streams.contains_key(name));
         let member = LinkMember { link: link.spec.name.clone(), topic: found.topic.clone() };

@@ -3,10 +3,8 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use super::{Entry, State};
-use crate::bus::{
-    DeadLetters, EventSource, ForeignEvents, Object, Origin, ReaderId, Setting, TargetSpec, Translation, same_key,
-};
+use super::{Entry, ForeignEvents, State};
+use crate::bus::{DeadLetters, EventSource, Object, Origin, ReaderId, Setting, TargetSpec, Translation, same_key};
 use crate::ids::Epoch;
 use crate::link::{Direction, Link};
 use crate::name::Name;

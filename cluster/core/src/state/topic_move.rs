@@ -4,20 +4,30 @@ use std::collections::BTreeSet;
 
 use super::{Entry, State, expect_version, later};
 use crate::ids::LinkId;
-use crate::link::{FoundTopic, Link, MAXIMUM_HOMES, MoveRefusal, TopicMove};
+use crate::link::{FoundTopic, Link, MAXIMUM_HOMES, Pattern, TopicMove};
 use crate::name::Name;
-use crate::outcome::{Limit, Outcome, Refusal, SwitchRefusal};
+use crate::outcome::{Limit, MoveRefusal, Outcome, Refusal, SwitchRefusal};
 use crate::stream::{LinkMember, Stream, StreamSpec};
 
 const SINCE: u16 = 8;
 
 impl State {
+    /// The command that moves the matching topics.
+    pub fn plan_move(&self, from: &Link, to: &Name, patterns: &[Pattern]) -> Result<TopicMove, Refusal> {
+        let streams = self.streams_of_link(&from.spec.name).filter(|stream| !stream.keeps_delayed());
+        let all = streams.filter_map(|stream| Some(&stream.link.as_ref()?.topic)).chain(from.extensions.pending.keys());
+        Ok(TopicMove::plan(from, &all.collect(), (to, self.links.get(to)), patterns)?)
+    }
+
     pub(super) fn move_topics(&mut self, wanted: &TopicMove, entry: Entry) -> Result<Outcome, Refusal> {
         let link = |name: &Name| self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()));
         let from = link(&wanted.from.name)?;
         expect_version(wanted.from_version, from.version)?;
         let streams = self.streams_of_link(&from.spec.name);
         let streams = Vec::from_iter(streams.filter(|stream| wanted.topics.contains(topic_of(stream))));
+        if wanted.topics.iter().any(|topic| from.extensions.pending.contains_key(topic)) {
+            return Err(Refusal::CannotSwitch { link: from.spec.name.clone(), why: SwitchRefusal::Filling });
+        }
         // A refusal changes nothing.
         let mut next = self.clone();
         next.put_link(&wanted.to, wanted.to_version, entry)?;
@@ -88,7 +98,7 @@ impl State {
         }
         let any_moves = self.links.values().any(Link::is_moving);
         let why = match () {
-            () if link.operation.is_some() => SwitchRefusal::InProgress,
+            () if link.operation.is_some() || link.unopened().is_some() => SwitchRefusal::InProgress,
             () if link.undecided => SwitchRefusal::DecisionPending,
             () if link.extensions.is_spare => SwitchRefusal::Spare,
             () if self.pending_topics(link).next().is_some() => SwitchRefusal::Filling,
@@ -115,6 +125,7 @@ impl State {
         if streams.iter().all(|stream| has_stayed(stream)) {
             past = Link::new(from.id, from.spec.clone(), from.version, from.created_at);
             past.extensions.reset_at = from.extensions.reset_at;
+            past.extensions.refilled_at = from.extensions.refilled_at;
         }
         if let Some(fenced) = [&past, &*to].into_iter().find(|link| !link.fences.is_empty()) {
             return Err(MoveRefusal::Fenced(fenced.spec.name.clone()).into());
@@ -148,6 +159,16 @@ impl State {
             to.homes.insert(place.clone(), home.clone());
             self.links.entry(from.spec.name.clone()).and_modify(|from| _ = from.homes.remove(place));
         }
+        if let Some(from) = self.links.get_mut(&from.spec.name) {
+            for topic in topics.into_iter().map(str::to_owned) {
+                if let Some(deleted) = from.extensions.deleted.remove(&topic) {
+                    to.extensions.deleted.insert(topic.clone(), deleted);
+                }
+                if let Some(given_up) = from.extensions.given_up.remove(&topic) {
+                    to.extensions.given_up.insert(topic, given_up);
+                }
+            }
+        }
         if to.homes.len() > MAXIMUM_HOMES {
             return Err(Refusal::LimitReached { what: Limit::Groups, maximum: MAXIMUM_HOMES });
         }
@@ -165,7 +186,7 @@ impl State {
             self.streams.insert(name.clone(), stream);
             self.change_stream(&StreamSpec { start: old.spec.start, ..to.stream(name.clone(), &found) }, entry)?;
             // A stream that was paused by itself stays so.
-            if !from.spec.selects(&found.topic) || old.desired == from.desired {
+            if !old.extensions.is_deleted && (!from.spec.selects(&found.topic) || old.desired == from.desired) {
                 self.set_desired(&name, to.desired, entry.at)?;
             }
         }
@@ -179,6 +200,7 @@ fn topic_of(stream: &Stream) -> &str {
 
 /// A link without topics has no past of its own.
 fn take_past(link: &mut Link, past: &Link) {
+    link.extensions.refilled_at = past.extensions.refilled_at;
     link.primary = past.primary.clone();
     link.spec.extensions.starts_switched = past.spec.extensions.starts_switched;
     link.extensions.produced_since = past.extensions.produced_since.clone();

@@ -49,7 +49,7 @@ async fn move_topics(
     check_version(&request, from.version)?;
     who.expect_included(&to)?;
     expect_rights(&who, &from.spec)?;
-    let mut wanted = TopicMove::plan(&view, &from.spec.name, &to, &topics)?;
+    let mut wanted = view.plan_move(from, &to, &topics)?;
     let before = view.links.get(&to).map(|link| &link.spec);
     for spec in [&wanted.from, &wanted.to] {
         validate::link(&CreateLink::from(spec), &whole, clock::now()).map_err(Error::Invalid)?;

@@ -252,6 +252,7 @@ pub async fn look(
 ) -> Result<Comparison, RequestError> {
     let mut compared = Compared::default();
     let comparison = look_again(ends, scope, &mut compared, translator, pops).await?;
+    compared.source.groups.retain(|group, _| !compared.deleted.names.contains(group));
     Ok(Comparison { at_source: compared.source.groups, ..comparison })
 }
 

@@ -194,7 +194,7 @@ fn the_backup_of_7e4d7b4_is_read_whole_and_written_unchanged() {
     let release = Release::unpack("7e4d7b4");
     let state = &release.state;
     assert_eq!((7, state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
-    let switched = state.links.values().filter(|link| link.spec.extensions.starts_switched);
+    let switched = state.links.values().filter(|link| link.extensions.moved_at.is_some());
     let teams = state.users.values().filter(|user| !user.spec.extensions.buses.is_empty());
     assert_eq!([state.links.len(), switched.count(), teams.count(), state.catalog.streams.len()], [2, 1, 1, 1]);
 }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use causeway_api::bus::PutBus;
-use causeway_core::bus::{ForeignEvents, Object};
+use causeway_core::bus::Object;
 use causeway_core::link::LinkSpec;
 use causeway_core::name::Name;
-use causeway_core::state::State;
+use causeway_core::state::{ForeignEvents, State};
 use causeway_core::stream::Stream;
 use causeway_core::topic::Endpoint;
 use causeway_replication::namespace;
@@ -37,8 +37,8 @@ impl Identity {
 
     fn lacks_events(&self, instance: &Name, topic: &str) -> Error {
         Error::Forbidden(format!(
-            "topic {instance}/{topic} is for the events of somebody else: leave it out, or ask an administrator to name \
-             it in --topics of user {}",
+            "topic {instance}/{topic} is for the events of somebody else: leave it out, or ask an administrator to \
+             name it in --topics of user {}",
             self.user
         ))
     }

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{DeadLetters, Object, TargetSpec};
+use super::State;
+use crate::bus::{DeadLetters, Object, TargetSpec};
 use crate::link::LinkSpec;
 use crate::name::Name;
 use crate::pattern;
-use crate::state::State;
 use crate::topic::Endpoint;
 use crate::user::{NamePattern, TopicPattern};
 
