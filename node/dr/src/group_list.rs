@@ -68,6 +68,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     let ways = link.copy_directions();
     let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
     let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
+    let mut deleted = BTreeSet::new();
     for (way, compared) in ways.into_iter().zip(compared) {
         if *way.0 == link.primary && link.spec.direction == Direction::OneWay {
             skips = match (&compared, &standby) {
@@ -95,6 +96,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
                 (Comparison::default(), false)
             }
         };
+        deleted.extend(comparison.deleted.iter().cloned());
         for place in &comparison.left_out {
             groups.entry(place.group.clone()).or_default().left_out.insert(place.topic.clone());
         }
@@ -117,6 +119,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     }
     missing.sort();
     missing.dedup();
+    let deleted = deleted.into_iter().filter(|group| !groups.contains_key(group)).collect();
     let remarks = context.links.group_remarks(link.id);
     let items = groups.into_iter().map(|(name, known)| {
         let is_counted =
@@ -124,7 +127,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
         let skipped = skips.as_ref().ok().map(|skips| skips.get(&name).map_or(0, Skips::total));
         GroupView { skipped_messages: skipped.filter(|_| is_counted), ..shown(link, name, known, (&remarks, &missing)) }
     });
-    let list = GroupList { items: items.collect(), next: None, missing };
+    let list = GroupList { items: items.collect(), next: None, missing, deleted };
     Ok(Groups { list, skips, untranslated: untranslated.map(|why| RequestError::new(ErrorCode::GroupNotSynced, why)) })
 }
 

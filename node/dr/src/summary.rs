@@ -26,19 +26,11 @@ pub fn shown(context: &Context, view: &State, link: &Link) -> LinkView {
 /// Results of the last search for topics. Does not name streams that the view lacks.
 pub fn findings(context: &Context, view: &State, link: &Link) -> Findings {
     let mut findings = context.links.findings(link.id);
-    for why in findings.left_out.values_mut() {
-        if let Some(unnamed) = without_unseen_stream(view, why) {
-            *why = unnamed;
-        }
+    for (topic, _) in findings.twins.iter().filter(|(_, twin)| !view.streams.contains_key(*twin)) {
+        let why = "another stream already copies between these topics: messages that both select would be duplicated";
+        findings.left_out.insert(topic.clone(), why.to_owned());
     }
     findings
-}
-
-/// Replaces the stream that a refusal begins with, if the view lacks it.
-fn without_unseen_stream(view: &State, why: &str) -> Option<String> {
-    let (name, rest) = why.strip_prefix("stream ")?.split_once(' ')?;
-    let is_seen = view.streams.contains_key(&Name::long(name).ok()?);
-    (!is_seen).then(|| format!("another stream {rest}"))
 }
 
 pub fn shown_with(context: &Context, view: &State, link: &Link, streams: &[StreamSurvey<'_>]) -> LinkView {

@@ -346,7 +346,10 @@ fn groups(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         session.screen.json(&answer);
         return Ok(Exit::Done);
     }
-    let GroupList { items, missing, .. } = session.api.read(&answer)?;
+    let GroupList { items, missing, deleted, .. } = session.api.read(&answer)?;
+    if !deleted.is_empty() {
+        session.screen.line(format!("deleted groups are left out: {}", deleted.join(", ")));
+    }
     for why in &missing {
         session.screen.line(format!("  not known   {why}"));
     }

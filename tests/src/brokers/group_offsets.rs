@@ -11,6 +11,7 @@ const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const GET_ALL_CONSUMER_OFFSET: i32 = 43;
 const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: i32 = 200;
 const GET_ALL_SUBSCRIPTIONGROUP_CONFIG: i32 = 201;
+const DELETE_SUBSCRIPTIONGROUP: i32 = 207;
 
 /// An open connection to a broker. Every method panics when the broker refuses.
 pub struct GroupOffsets {
@@ -40,6 +41,14 @@ impl GroupOffsets {
         let fields = [("consumerGroup", group), ("topic", topic), ("queueId", &queue), ("commitOffset", &offset)];
         let answer = self.line.call(UPDATE_CONSUMER_OFFSET, &fields, &[]).expect("the broker answers");
         assert_eq!(answer.code, 0, "the broker refuses an offset of {group}: {}", answer.remark);
+    }
+
+    /// Deletes a group and leaves its offsets, as `mqadmin deleteSubGroup` does by default.
+    pub fn delete_group(&mut self, group: &str) {
+        let answer =
+            self.line.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", group)], &[]).expect("the broker answers");
+        assert_eq!(answer.code, 0, "the broker does not delete {group}: {}", answer.remark);
+        self.groups.remove(group);
     }
 
     /// Offset that the next message of a queue gets.

@@ -106,6 +106,7 @@ fn a_deleted_group_is_left_out_until_it_commits_and_the_standby_gets_its_groups_
     wait(&world.node, "/v1/links/dr", "the groups", |_| at_standby() == [true, false, true]);
     let groups = world.node.get("/v1/links/dr/groups");
     assert_eq!(names(&groups["items"]), ["readers-0", "readers-2"]);
+    assert_eq!(groups["deleted"], json!(["readers-1"]));
     world.run("link sync-settings dr");
     assert_eq!(at_standby(), [true, false, true]);
 

@@ -213,7 +213,14 @@ async fn what_cannot_be_followed_is_reported() {
     let mut scoped = view.clone();
     scoped.streams.remove(&name("orders"));
     let twin = Refusal::DuplicateStream(name("orders")).to_string();
-    context.links.note(link.id, Findings { left_out: [("orders".to_owned(), twin)].into(), ..Findings::default() });
+    context.links.note(
+        link.id,
+        Findings {
+            left_out: [("orders".to_owned(), twin)].into(),
+            twins: [("orders".to_owned(), name("orders"))].into(),
+            ..Findings::default()
+        },
+    );
     let hidden = shown(&context.dr(), &scoped, link).left_out;
     assert!(hidden["orders"].starts_with("another stream already copies"), "{hidden:?}");
     context.links.note(link.id, Findings { failure: Some(failure), ..Findings::default() });

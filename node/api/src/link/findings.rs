@@ -19,6 +19,9 @@ pub struct GroupList {
     /// Brokers and instances that did not answer, with the reason. Offsets that only they have are unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// Groups that are left out, because they were deleted and brokers only keep their offsets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<String>,
 }
 
 /// A consumer group of a link, as `GET /v1/links/NAME/groups` shows it.

@@ -19,6 +19,8 @@ pub struct Findings {
     pub failure: Option<RequestError>,
     /// Selected topics without a stream, and the reason.
     pub left_out: BTreeMap<String, String>,
+    /// The stream that such a reason names, by topic.
+    pub twins: BTreeMap<String, causeway_core::name::Name>,
     /// Topics that have a stream and no longer exist.
     pub gone: BTreeSet<String>,
 }

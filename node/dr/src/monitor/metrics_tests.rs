@@ -92,7 +92,12 @@ impl Scene {
             held_back: None,
         };
         let items = groups.iter().enumerate().map(group).collect();
-        let groups = Some(GroupList { items, next: None, missing: missing.iter().map(ToString::to_string).collect() });
+        let groups = Some(GroupList {
+            items,
+            next: None,
+            deleted: Vec::new(),
+            missing: missing.iter().map(ToString::to_string).collect(),
+        });
         let measurement = Measurement { groups, ..measured(self.link(), Instant::now()) };
         self.monitor.note(self.link().id, measurement);
     }

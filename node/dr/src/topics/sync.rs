@@ -16,7 +16,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, Timestamp};
 use causeway_core::link::{FoundTopic, Link};
 use causeway_core::name::Name;
-use causeway_core::outcome::Outcome;
+use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::Endpoint;
@@ -46,8 +46,14 @@ const PROPOSALS: usize = 32;
 /// Delay before a refused topic is proposed again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Topics of one link that were refused a stream, with the reason and time.
-type Refused = BTreeMap<Endpoint, (String, Instant)>;
+/// Topics of one link that were refused a stream, with the reason, the stream that it names, and the time.
+type Refused = BTreeMap<Endpoint, (String, Option<Name>, Instant)>;
+
+fn note_refused(found: FoundTopic, refused: &Refused, findings: &mut Findings) {
+    let Some((why, twin, _)) = refused.get(&found.source) else { return };
+    findings.twins.extend(twin.clone().map(|twin| (found.topic.clone(), twin)));
+    findings.left_out.insert(found.topic, why.clone());
+}
 
 /// With fewer streams, a check costs less than finding out whether it is needed.
 const MANY: usize = 256;
@@ -221,14 +227,14 @@ async fn without_residents(
                     let (source, target) = (&found.target.instance, &found.source.instance);
                     let why =
                         format!("it was in use at {target} before the move: exclude it, or create it at {source}");
-                    refused.insert(found.source.clone(), (why, Instant::now()));
+                    refused.insert(found.source.clone(), (why, None, Instant::now()));
                 }
                 Ok(Err(failure)) => _ = findings.left_out.insert(found.topic.clone(), failure.why),
                 // The next check continues with it.
                 Err(_) => {}
             }
         }
-        findings.left_out.extend(refused.get(&found.source).map(|(why, _)| (found.topic, why.clone())));
+        note_refused(found, refused, findings);
     }
     born
 }
@@ -252,7 +258,7 @@ async fn give_streams<P: Proposer>(
     refused: &mut Refused,
     findings: &mut Findings,
 ) {
-    refused.retain(|_, (_, at)| at.elapsed() < RETRY_INTERVAL);
+    refused.retain(|_, (.., at)| at.elapsed() < RETRY_INTERVAL);
     let (again, new): (Vec<_>, Vec<_>) = topics.into_iter().partition(|found| refused.contains_key(&found.source));
     // Asked before each proposal, because all nodes go through the same list.
     let is_followed = |found: &FoundTopic| {
@@ -268,8 +274,9 @@ async fn give_streams<P: Proposer>(
     for (found, outcome) in answers {
         match outcome {
             Ok(Outcome::Refused(refusal)) => {
-                findings.left_out.insert(found.topic, refusal.to_string());
-                refused.insert(found.source, (refusal.to_string(), Instant::now()));
+                let twin = if let Refusal::DuplicateStream(twin) = &refusal { Some(twin.clone()) } else { None };
+                refused.insert(found.source.clone(), (refusal.to_string(), twin, Instant::now()));
+                note_refused(found, refused, findings);
             }
             Ok(Outcome::StreamCreated(_)) => {
                 // Its topic at the other instance belongs to the link now, however old it is.
@@ -285,8 +292,7 @@ async fn give_streams<P: Proposer>(
         }
     }
     for found in again {
-        let why = refused.get(&found.source).map(|(why, _)| why.clone()).unwrap_or_default();
-        findings.left_out.insert(found.topic, why);
+        note_refused(found, refused, findings);
     }
 }
 

@@ -48,6 +48,7 @@ fn there_and_back(source: ClusterSettings) {
             ("the index", find_by_key),
             ("there and back", switch_over_and_back),
             ("delayed messages", keep_delayed_messages),
+            ("a deleted group, and another link", delete_group_and_move_topic),
         ],
     );
 }
@@ -144,4 +145,27 @@ fn keep_delayed_messages(fixture: &mut Fixture) {
     wait(&fixture.node, LINK, "their copies", |_| {
         fixture.target.admin().messages("CAUSEWAY_DELAYED_dr_LEVELS", 18) == 7
     });
+}
+
+fn delete_group_and_move_topic(fixture: &mut Fixture) {
+    fixture.run(&["link", "pause", "dr"]);
+    wait(&fixture.node, LINK, "the pause", |link| link["state"] == "paused");
+    let mut offsets = fixture.source.group_offsets_of(0);
+    offsets.commit("retired", SOURCE, 0, 1);
+    offsets.delete_group("retired");
+    assert!(printed(fixture, "migration assess source target").contains("source keeps only offsets: retired"));
+
+    fixture.run(&["link", "move-topics", "dr", SOURCE, "--to", "app"]);
+    fixture.run(&["link", "resume", "app"]);
+    java::send(&fixture.source.access(), SOURCE, &messages(2_000..2_010));
+    offsets.commit("fresh", SOURCE, 0, 1);
+    let (source, target) = (fixture.source.admin(), fixture.target.admin());
+    wait(&fixture.node, "/v1/links/app/groups", "copies and the live group", |groups| {
+        groups["deleted"][0] == "retired"
+            && target.traces(0, "fresh").contains(&"offsets")
+            && target.messages(SOURCE, QUEUES) == source.messages(SOURCE, QUEUES)
+            && target.messages("CAUSEWAY_DELAYED_app_LEVELS", 18) == 7
+    });
+    assert_eq!(target.traces(0, "retired"), [""; 0]);
+    fixture.run(&["link", "verify", "app"]);
 }

@@ -54,13 +54,3 @@ fn a_command_needs_version_8_exactly_if_it_has_a_new_variant() {
         assert_eq!(command.since() > 7, !new.is_empty(), "{new:?} in {command:?}");
     }
 }
-//GEN
-#[test]
-fn generate() {
-    let mut all = Variants::new();
-    all.extend(samples_within::<Command>(7, None).0.into_iter().flat_map(|x| x.1));
-    all.extend(samples_within::<Outcome>(7, None).0.into_iter().flat_map(|x| x.1));
-    all.extend(samples_within::<State>(7, None).0.into_iter().flat_map(|x| x.1));
-    std::fs::write("src/testdata/all.tmp", Vec::from_iter(all).join("\n") + "\n").unwrap();
-    std::fs::write("src/testdata/everything_v7.txt", lines(7, Some(&released_variants())).join("\n") + "\n").unwrap();
-}
