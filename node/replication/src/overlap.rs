@@ -186,7 +186,7 @@ impl Part<'_> {
         if let Some(offset) = topics.needed_from(&self.stream.spec.source, &source) {
             // All groups have consumed the earlier ones, however young they are. Some would get them again.
             let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before: i64::MAX };
-            (scan.expired, scan.needed_from) = (born_before.map(expired), offset);
+            (scan.expired, scan.needed_from) = (born_before.or(has_removed.then_some(i64::MAX)).map(expired), offset);
         }
         let drained_at = link.extensions.moved_at.filter(|_| link.extensions.lost_at.is_none() && !link.undecided);
         scan.outlived = outlived_before.zip(view.instances.get(&link.primary)).map(|(born_before, primary)| Outlived {

@@ -1,4 +1,4 @@
-//! Finds the first message that retention has left in a queue (GET_EARLIEST_MSG_STORETIME).
+//! Finds the first message that retention has left in a queue (GET_EARLIEST_MSG_STORETIME, VIEW_MESSAGE_BY_ID).
 //!
 //! A broker deletes a file of its commit log, and corrects the minimum of each queue afterwards. Before 5.0 it does not
 //! if the queue has no message left (`ConsumeQueue.correctMinOffset`). The old minimum then stays until the next
@@ -21,8 +21,9 @@ use crate::release::Release;
 use crate::route::Queue;
 use crate::shared_request::SharedRequest;
 use crate::wire::code::request;
-use crate::wire::frame::Frame;
+use crate::wire::frame::{Fields, Frame};
 use crate::wire::pull_reason::PullReason;
+use crate::wire::record::decode_all;
 
 /// First release that corrects the minimum of a queue without messages.
 const CORRECTS_MINIMUM: Release = Release::new(5, 0, 0);
@@ -92,9 +93,24 @@ impl Client {
         let fetch = || async {
             let body = self.runtime_table(broker, self.inner.settings.request_timeout).await?;
             let number = |name| body.as_ref()?.get("table")?.get(name).and_then(Value::as_str)?.parse().ok();
-            Ok(LogStart { position: number("commitLogMinOffset"), stored_at: number("earliestMessageTimeStamp") })
+            let (position, mut stored_at) = (number("commitLogMinOffset"), number("earliestMessageTimeStamp"));
+            // 4.x tells no time unless its oldest file holds twice `maxMessageSize`.
+            if let Some(position) = position.filter(|position| *position > 0 && stored_at <= Some(0)) {
+                stored_at = self.stored_at(broker, position).await?;
+            }
+            Ok(LogStart { position, stored_at })
         };
         self.inner.deletions.of(broker).requests.get(fetch).await
+    }
+
+    /// Store time of the message at a position of the commit log.
+    async fn stored_at(&self, broker: &str, position: i64) -> Result<Option<i64>, Error> {
+        let mut fields = Fields::new();
+        fields.push("offset", position);
+        match self.ask_master_named(broker, request::VIEW_MESSAGE_BY_ID, fields).await {
+            Err(Error::Refused { .. }) => Ok(None),
+            answered => Ok(decode_all(&answered?.1.body).ok().and_then(|all| Some(all.first()?.store_timestamp))),
+        }
     }
 
     /// False if a broker tells that it has all files of its commit log.

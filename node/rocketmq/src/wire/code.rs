@@ -33,6 +33,8 @@ pub mod request {
     pub const GET_MIN_OFFSET: i32 = RequestCode::GetMinOffset.to_i32();
     /// Store time of the oldest message of a queue.
     pub const GET_EARLIEST_MSG_STORETIME: i32 = RequestCode::GetEarliestMsgStoreTime.to_i32();
+    /// The message at a position of the commit log.
+    pub const VIEW_MESSAGE_BY_ID: i32 = RequestCode::ViewMessageById.to_i32();
     /// Offset up to which messages of each delay level were delivered.
     pub const GET_ALL_DELAY_OFFSET: i32 = RequestCode::GetAllDelayOffset.to_i32();
     /// Number of messages with a timer, by topic.
@@ -115,6 +117,7 @@ pub mod request {
         GET_MAX_OFFSET,
         GET_MIN_OFFSET,
         GET_EARLIEST_MSG_STORETIME,
+        VIEW_MESSAGE_BY_ID,
         GET_ALL_DELAY_OFFSET,
         GET_TIMER_METRICS,
         GET_ALL_CONSUMER_OFFSET,
@@ -229,6 +232,7 @@ mod tests {
             (request::GET_MAX_OFFSET, 30),
             (request::GET_MIN_OFFSET, 31),
             (request::GET_EARLIEST_MSG_STORETIME, 32),
+            (request::VIEW_MESSAGE_BY_ID, 33),
             (request::GET_ALL_CONSUMER_OFFSET, 43),
             (request::GET_ROUTEINFO_BY_TOPIC, 105),
             (request::NOTIFY_CONSUMER_IDS_CHANGED, 40),

@@ -137,7 +137,7 @@ metrics! {
         "The same for one group, of the 20 that are furthest behind.";
     LINK_DRIFT = Gauge "causeway_link_drift_settings", "settings", &["link"],
         "Settings of topics and consumer groups that differ at the standby.";
-    LINK_EXPIRED = Counter "causeway_link_expired_messages_total", "messages", &["link"],
+    LINK_EXPIRED = Counter "causeway_expired_messages_total", "messages", &["link"],
         "Messages that this node passed because they expired before they were copied, and no group needed them.";
     LINK_UNDECIDED = Gauge "causeway_link_undecided", "1", &["link"],
         "1 while messages that a failover left behind wait for a decision, otherwise 0.";
