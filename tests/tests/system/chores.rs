@@ -67,6 +67,8 @@ fn deleted_topics_hold_no_move_up_and_stay_deleted_until_they_are_created_again(
         ["new", "newer"].into_iter().for_each(|body| append(source, number, body));
     }
     wait_streams(&pair, &json!({ "running": 6, "paused": 1 }));
+    // A move goes by committed checkpoints.
+    ["dr.estate-3", "dr.estate-4"].into_iter().for_each(|stream| pair.node.wait_through(stream, 2));
     pair.run("link switchover dr --to target --route-seconds 0");
     assert_eq!([found(source, 3), found(target, 3)], [Some((false, 2)), Some((true, 3))]);
     assert_eq!([found(source, 4), found(target, 4)], [Some((false, 2)), Some((true, 2))]);
