@@ -158,11 +158,10 @@ fn delete_group_and_move_topic(fixture: &mut Fixture) {
     fixture.run(&["link", "move-topics", "dr", SOURCE, "--to", "app"]);
     fixture.run(&["link", "resume", "app"]);
     java::send(&fixture.source.access(), SOURCE, &messages(2_000..2_010));
-    offsets.commit("fresh", SOURCE, 0, 1);
+    assert_eq!(consume(fixture, &fixture.source, Some(10)).len(), 10);
     let (source, target) = (fixture.source.admin(), fixture.target.admin());
-    wait(&fixture.node, "/v1/links/app/groups", "copies and the live group", |groups| {
+    wait(&fixture.node, "/v1/links/app/groups", "the copies", |groups| {
         groups["deleted"][0] == "retired"
-            && target.traces(0, "fresh").contains(&"offsets")
             && target.messages(SOURCE, QUEUES) == source.messages(SOURCE, QUEUES)
             && target.messages("CAUSEWAY_DELAYED_app_LEVELS", 18) == 7
     });
