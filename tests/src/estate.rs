@@ -30,8 +30,12 @@ pub struct StubBroker {
 
 impl StubBroker {
     pub fn start() -> Self {
+        Self::with(StubOptions::default())
+    }
+
+    pub fn with(options: StubOptions) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        Self { stub: runtime.block_on(Stub::start(StubOptions::default())).unwrap(), _runtime: runtime }
+        Self { stub: runtime.block_on(Stub::start(options)).unwrap(), _runtime: runtime }
     }
 
     pub fn access(&self) -> Access {
@@ -157,7 +161,7 @@ fn queue_fields(number: u64, queue: u64) -> Value {
 }
 
 /// The header of the response, as an error unless the request has succeeded.
-fn call(line: &mut TcpStream, code: i32, fields: &Value, body: Option<Value>) -> Result<Value, Value> {
+pub(crate) fn call(line: &mut TcpStream, code: i32, fields: &Value, body: Option<Value>) -> Result<Value, Value> {
     let header =
         json!({ "code": code, "language": "CPP", "version": 401, "opaque": 1, "flag": 0, "extFields": fields });
     write_frame(line, &header.to_string(), body.map(|body| body.to_string()).unwrap_or_default().as_bytes());

@@ -11,6 +11,7 @@
 //! Everything talks over loopback or between its own hosts, and ends with the value that owns it. The checks share no
 //! code with the product. When a tool is missing, a test panics with its name; it is never skipped.
 
+pub mod aged;
 pub mod brokers;
 pub mod browser;
 pub mod certificates;

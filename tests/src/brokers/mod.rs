@@ -15,6 +15,7 @@ mod name_server;
 pub mod popper;
 pub mod proxy;
 mod remoting;
+mod retention;
 mod server_files;
 pub mod settings;
 mod shape;

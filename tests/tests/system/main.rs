@@ -15,6 +15,7 @@ mod packages;
 mod private_networks;
 mod push_back;
 mod refill;
+mod retention;
 mod spoiled_standby;
 mod stub_pair;
 mod traces;

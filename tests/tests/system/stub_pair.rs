@@ -18,7 +18,11 @@ pub(crate) struct Pair {
 
 impl Pair {
     pub(crate) fn start() -> Self {
-        let (source, target, folder) = (StubBroker::start(), StubBroker::start(), tempfile::tempdir().unwrap());
+        Self::between(StubBroker::start(), StubBroker::start())
+    }
+
+    pub(crate) fn between(source: StubBroker, target: StubBroker) -> Self {
+        let folder = tempfile::tempdir().unwrap();
         // Verification has a budget of its own, which a small link does not use up.
         let node = Node::start(folder.path(), &NodeSettings::default().key("verification.messages_per_second", 0));
         node.register("source", &source.access());

@@ -163,7 +163,7 @@ impl<P: Proposer + Sync> Refilling<P> {
             try_join_all(link.ends().map(|at| answering_brokers(&self.instances, &view, at))).await?;
             let needs = match self.needs(&view, link).await {
                 Err(RequestError { code: ErrorCode::InstanceDenied | ErrorCode::InstanceRefused, why }) => {
-                    tracing::warn!(link = %link.spec.name, why, "without group offsets, a refill brings no expired messages");
+                    tracing::warn!(link = %link.spec.name, why, "the refill cannot bring expired messages");
                     Needs::new()
                 }
                 needs => needs?,

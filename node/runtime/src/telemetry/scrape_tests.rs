@@ -329,9 +329,7 @@ fn every_series_that_an_alert_counts_is_there_from_the_start() {
     ];
     let expressions = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     // Those of links too: `tests/tests/links/monitoring.rs`.
-    let is_counted = |name: &str| {
-        !measured.contains(&name) && !name.starts_with("causeway_link_") && name != "causeway_expired_messages_total"
-    };
+    let is_counted = |name: &str| !measured.contains(&name) && !name.starts_with("causeway_link_");
     let asked: Vec<_> = expressions.flat_map(selected).filter(|(name, _)| is_counted(name)).collect();
     assert!(asked.len() > 10, "{asked:?}");
     for (name, matchers) in asked {

@@ -17,6 +17,7 @@ mod migration;
 mod old_releases;
 mod pops;
 mod queues;
+mod retention;
 mod sites;
 mod source_of_4_9;
 mod switchover;
