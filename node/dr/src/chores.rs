@@ -142,6 +142,9 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         memory.ends.retain(|id, _| self.view.partitions.contains_key(id));
         for stream in self.outgoing() {
             let mut is_suspect = stream.link.as_ref().is_some_and(|member| gone.contains(&member.topic));
+            // A refill right after the deletion leaves a stream that waits for its queues.
+            is_suspect |= stream.comparing_since().is_some_and(|since| Some(since) == self.link.extensions.refilled_at)
+                && self.context.board.stream(stream.id).is_some_and(|now| now.code == Some(ErrorCode::TopicMissing));
             self.context.board.visit(stream.id, |id, figures| {
                 // Name servers can keep the route of a topic that was deleted only at its brokers.
                 is_suspect |= figures.condition.state == RunState::Blocked

@@ -7,7 +7,7 @@ use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::group_names::is_of_application;
 
-use crate::offsets::groups::{Ends, TopicQueue, offsets};
+use crate::offsets::groups::{Ends, TopicQueue, lists_all_groups, offsets};
 use crate::offsets::stream_groups::StreamGroups;
 
 /// Committed offsets by queue and group. Names of groups have no namespace.
@@ -27,7 +27,9 @@ pub(crate) async fn needs(
         return Err(failure);
     }
     let listed = futures::future::try_join_all(ends.source_brokers.iter().map(|broker| ends.source.groups(broker)));
-    if let Ok(listed) = listed.await {
+    if let Ok(listed) = listed.await
+        && listed.iter().all(lists_all_groups)
+    {
         groups.retain(|full, _| listed.iter().any(|existing| existing.contains_key(full)));
     }
     let of_streams = StreamGroups::default().left_out(ends, view, link, at).await;
