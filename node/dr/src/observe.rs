@@ -107,6 +107,8 @@ pub struct Facts<'a> {
 #[derive(Debug, Default)]
 pub struct NodeFacts<'a> {
     pub streams: Vec<StreamSurvey<'a>>,
+    /// Messages a second that the streams from the primary have recently passed.
+    pub rate: f64,
     /// Result of the last search for topics.
     pub topics: board::Findings,
     /// Reason why topics cannot be compared.
@@ -146,7 +148,9 @@ impl<'a> Facts<'a> {
     pub fn in_memory(context: &Context, asker: Asker<'a>, link: &'a Link) -> Self {
         let (Asker { whole, view, .. }, reports) = (asker, context.nodes.all());
         let streams = view.streams_of_link(&link.spec.name).map(|stream| survey_one(view, &context.board, stream));
+        let rates = view.selected_streams_from(link, &link.primary).filter_map(|stream| context.rates.rates(stream.id));
         let node = NodeFacts {
+            rate: rates.map(|rates| rates.handled_messages).sum(),
             streams: streams.collect(),
             topics: summary::findings(context, view, link),
             comparison: context.links.comparison(link.id),

@@ -79,6 +79,9 @@ fn a_trial_consumer_at_the_standby_stops_a_switchover_in_either_direction() {
     let back = "link switchover dr --to source --route-seconds 0";
     expect(&pair, back, 5, "would skip 15 messages");
     pair.run(&format!("{back} --accept-skipped 15"));
+    let trail = pair.run("audit export");
+    let accepted = Vec::from_iter(trail.lines().filter(|record| record.contains("link.accept")));
+    assert!(matches!(accepted[..], [one] if one.contains("skips_ahead") && one.contains("\"15\"")), "{trail}");
 }
 
 #[test]

@@ -67,6 +67,9 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
     if dry_run {
         return Ok(json(&plan));
     }
+    if let Some(accepted) = judged.accepted() {
+        accepted.record(&app.acting(&who)).await?;
+    }
     let (route_seconds, fenced) = (plan.route_seconds, options.fenced);
     let (name, kind) = (link.spec.name.clone(), OperationKind::Switchover);
     let begin = Command::BeginOperation { link: name, kind, to, route_seconds, lost_seconds: None, fenced };

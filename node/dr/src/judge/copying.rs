@@ -1,5 +1,7 @@
 //! Findings about the primary, its topics and their copies.
 
+use causeway_core::format::approximate;
+use causeway_core::rate_limit::RateLimit;
 use causeway_core::run_state::RunState;
 use causeway_core::site::Obstacle;
 use causeway_core::stream::DesiredState;
@@ -9,8 +11,15 @@ use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey};
 use super::{Finding, Streams, any};
 use crate::observe::{Fact, Facts};
 
+/// Smallest backlog whose duration is estimated. The rate of a link with less says little about its speed.
+const LONG_BACKLOG: u64 = 100_000;
+
 pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
-    [vec![liveness(facts)], streams(facts), topics(facts), copies(facts)].into_iter().flatten().flatten().collect()
+    [vec![liveness(facts), backlog(facts)], streams(facts), topics(facts), copies(facts)]
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
 }
 
 fn liveness(facts: &Facts<'_>) -> Option<Finding> {
@@ -28,6 +37,17 @@ fn liveness(facts: &Facts<'_>) -> Option<Finding> {
             )
         }
     })
+}
+
+/// A backlog that would outlast the deadline. A switchover lifts the link's rate limit, so its speed is then unknown.
+fn backlog(facts: &Facts<'_>) -> Option<Finding> {
+    let behind = facts.outgoing().filter(|stream| progress(stream) == Progress::Behind).flat_map(StreamSurvey::current);
+    let messages = behind.filter_map(|part| part.figures.as_ref()?.lag_messages()).sum();
+    let is_measured =
+        messages >= LONG_BACKLOG && facts.node.rate > 0.0 && facts.link.spec.rate_limit == RateLimit::default();
+    let seconds = is_measured.then(|| approximate(messages) / facts.node.rate)?;
+    (seconds > f64::from(facts.asker.view.usual_deadline(facts.link, 0)))
+        .then_some(Finding::LongBacklog(messages, seconds))
 }
 
 /// None if there are none.

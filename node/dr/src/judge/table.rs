@@ -115,6 +115,7 @@ table! {
         [refuse  refuse  warn    warn    -     ] TopicsStopped(Streams)
         [refuse  force   warn    warn    -     ] TopicsInterrupted(Streams)
         [refuse  refuse  warn    refuse  -     ] QueuesUnreadable(Vec<String>, u64)
+        [warn    force   -       -       -     ] LongBacklog(u64, f64)
         [warn    warn    -       -       -     ] TopicsBehind(Streams)
         [warn    warn    warn    warn    -     ] NewQueues(u64)
         [warn    force   warn    warn    -     ] QueuesEnded(Streams)
@@ -265,7 +266,8 @@ impl Kind {
             LinkPaused => matches!(symptom, TopicsStopped | WayBackStopped | GroupsNotSynced | SkipsUnsynced),
             QueuesUnreadable => matches!(symptom, TopicsInterrupted | NewQueues),
             Comparing => matches!(symptom, NoTopics | TopicsBehind | GroupsNotSynced | SkipsUnknown | LagUnknown),
-            Filling => symptom == TopicsBehind,
+            Filling => matches!(symptom, TopicsBehind | LongBacklog),
+            LongBacklog => symptom == TopicsBehind,
             StandbyLostMessages => matches!(symptom, CopiesMissing | SkipsUnknown),
             PrimaryUnknown => symptom == TopicsUnknown,
             PrimaryUnopened => symptom == TopicsClosed,

@@ -148,6 +148,10 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         ("topics_stopped: refuse refuse warn warn -", |it| it.node.streams[0].condition.state = RunState::Faulted),
         ("topics_interrupted: refuse force warn warn -", |it| it.node.streams[0].condition.state = RunState::Blocked),
         ("topics_behind: warn warn - - -", |it| it.node.streams[0].condition.state = RunState::CatchingUp),
+        ("long_backlog: warn force - - -", |it| {
+            (it.node.streams[0].condition.state, it.node.rate) = (RunState::CatchingUp, 1_000.0);
+            it.node.streams[0].partitions[0].figures.as_mut().unwrap().source_maximum = Some(1_000_000);
+        }),
         ("no_topics: refuse refuse warn refuse -", |it| it.node.streams.clear()),
         ("queues_unreadable: refuse refuse warn refuse -", |it| {
             edit(&mut it.instances.primary).unread.insert(some(), Unread { unknown: 2, unreadable: 2 });

@@ -42,6 +42,13 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("queues of {} cannot be read, and hold {} without a copy", named(topics), messages(count))
         }
         TopicsBehind(streams) => streams.explain(format!("{} still being copied: {}", streams.are(), streams.named())),
+        LongBacklog(count, time) => {
+            format!(
+                "{} not copied yet, and a switchover would stop producers for about {}",
+                is_or_are(*count, "message"),
+                seconds(*time)
+            )
+        }
         NewQueues(count) => format!("new queues hold {} without a copy", messages(count)),
         QueuesEnded(streams) => streams.explain(format!("messages of {} would stay behind", streams.named())),
         PrimaryUnknown(failure) => format!("whether {from} has further messages is not known: {failure}"),
@@ -226,6 +233,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         QueuesEnded(_) => {
             format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
         }
+        LongBacklog(..) => "wait until they have caught up, or allow for that in --deadline-seconds".to_owned(),
         TopicsBehind(_) | NewQueues(_) | Filling(_) => "wait until they have caught up".to_owned(),
         QueuesUnreadable(..) | SettingsDiffer(_) | SettingsUnknown(_) => format!("causeway link drift {name}"),
         TopicsClosed(_) => "unless you closed them, give them the write permission: mqadmin updateTopicPerm".to_owned(),

@@ -9,12 +9,14 @@ use causeway_api::finding::{FindingView, MoveVerdict};
 use causeway_api::operation::{FollowerCost, MovePlan};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
+use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
 use causeway_replication::request_error::RequestError;
 use futures::StreamExt as _;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::context::{Asker, Context};
+use crate::context::{Asker, Committer, Context};
 use crate::judge::{Consent, Finding, Judgement, Kind, Question, buses, judge, text};
 use crate::observe::{FAILOVER_TIMEOUT, Facts, Liveness};
 use crate::text::counted;
@@ -120,6 +122,15 @@ impl<'a> Move<'a> {
         Err(RequestError::new(code, refusal(&self.findings(), self.judgement.known_skips())))
     }
 
+    /// The findings that the operator has overridden for a switchover; none if it needs no consent.
+    #[must_use]
+    pub fn accepted(&self) -> Option<Accepted> {
+        let overridden = self.judgement.objections(self.question(), Consent::default());
+        let kinds = Vec::from_iter(overridden.map(|finding| finding.kind().name()));
+        let (link, skipped) = (self.link().spec.name.clone(), self.judgement.known_skips());
+        (self.kind == OperationKind::Switchover && !kinds.is_empty()).then_some(Accepted { link, kinds, skipped })
+    }
+
     /// Age of the oldest message that would be missing at the new primary, in seconds; none if it is not known.
     #[must_use]
     pub fn lost_seconds(&self) -> Option<u64> {
@@ -174,6 +185,22 @@ impl<'a> Move<'a> {
             lost_seconds,
             followers,
         }
+    }
+}
+
+/// Risks that an operator has taken for one link.
+#[derive(Debug)]
+pub struct Accepted {
+    link: Name,
+    kinds: Vec<String>,
+    skipped: u64,
+}
+
+impl Accepted {
+    /// Writes them into the audit trail.
+    pub async fn record<C: Committer>(&self, committer: &C) -> Result<(), C::Error> {
+        let taken = json!({ "findings": self.kinds.join(", "), "skipped_messages": self.skipped });
+        committer.record("link.accept", &self.link, &Value::Null, &taken).await
     }
 }
 

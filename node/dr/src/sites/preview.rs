@@ -16,7 +16,7 @@ use crate::context::{Asker, Committer, Context};
 use crate::judge::{Consent, Kind};
 use crate::moves::deadline;
 use crate::moves::plan::switchover::{handed_over, reason_to_wait, waits_because};
-use crate::moves::plan::{Move, failover, known_skips, refusal, with_advice};
+use crate::moves::plan::{Accepted, Move, failover, known_skips, refusal, with_advice};
 use crate::text::counted;
 
 /// Signs that a site is not lost. They stop its whole failover; other findings block only their link.
@@ -32,6 +32,7 @@ pub struct LinkPlans {
     pub alive: BTreeSet<String>,
     /// Commands that have to precede a failover.
     preparations: Vec<Command>,
+    accepted: Vec<Accepted>,
     reason_to_wait: Option<String>,
     /// Warnings and side effects. Links between the same instances have many in common.
     remarks: BTreeSet<String>,
@@ -79,6 +80,7 @@ impl LinkPlans {
             let warnings = findings.iter().filter(|finding| !finding.verdict.stops());
             self.remarks.extend(warnings.map(|finding| format!("warning: {}", with_advice(finding))));
             self.remarks.extend(one.side_effects());
+            self.accepted.extend(one.accepted());
             self.preparations.extend(failover::copy_back(facts).filter(|_| is_failover));
         }
         if !is_failover && self.reason_to_wait.is_none() {
@@ -87,8 +89,11 @@ impl LinkPlans {
         self.links.insert(name.clone(), LinkPreview { findings, loss: one.judgement.shown_loss(), ..shown });
     }
 
-    /// Commits the commands that have to precede the operation.
+    /// Commits the records and commands that have to precede the operation.
     pub async fn prepare<C: Committer>(&self, committer: &C) -> Result<(), C::Error> {
+        for accepted in &self.accepted {
+            accepted.record(committer).await?;
+        }
         for command in &self.preparations {
             committer.commit(command.clone()).await?;
         }
