@@ -57,10 +57,10 @@ async function failoverAndBack(user) {
   await user.check("overview");
   await user.follow("dr");
   await user.press("Fail over to hohhot");
-  user.expectRefusal(/409.*:failover/);
   await user.press("Review");
-  await user.confirm("Fail over", /it answers, so a switchover loses nothing/, "dr");
-  await user.dialog.getByRole("alert").waitFor();
+  await user.sees(/qingdao answers, so a switchover is safer/);
+  assert.equal(await user.dialog.getByRole("button", { name: "Fail over", exact: true }).count(), 0);
+  await user.press("Back");
 
   // The nodes restart meanwhile.
   user.expectRefusal(/net::ERR_/);
