@@ -176,6 +176,7 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
         include_str!("messages.rs"),
         include_str!("migrations.rs"),
         include_str!("links/recovery.rs"),
+        include_str!("links/topic_move.rs"),
         include_str!("overview.rs"),
         include_str!("streams/history.rs"),
         include_str!("users/audit.rs"),

@@ -139,11 +139,13 @@ fn chosen(session: &Session, arguments: &RetireLinkQueuesArguments) -> Result<Ve
 /// remaining brokers only need their messages.
 fn names_standby(session: &Session, arguments: &RetireLinkQueuesArguments) -> Result<bool, Failure> {
     let RetireLinkQueuesArguments { name, brokers, queues, from, .. } = arguments;
+    if !queues.is_empty() {
+        return Ok(false);
+    }
     let link: LinkView = session.api.read(&session.api.get(&path(name))?)?;
     let mut unseen = BTreeSet::from_iter(brokers);
     let is_asked = |at: &String| at != link.primary.as_str() && from.as_ref().is_none_or(|from| from == at);
-    for stream in streams(session, name)?.iter().filter(|stream| queues.is_empty() && is_asked(&stream.target.instance))
-    {
+    for stream in streams(session, name)?.iter().filter(|stream| is_asked(&stream.target.instance)) {
         let partitions = format!("/v1/streams/{}/partitions", segment(stream.name.as_str()));
         for item in patiently(|| session.api.list(&partitions))? {
             let PartitionView { target, .. } = session.api.read(&item)?;
