@@ -113,7 +113,7 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) if error.use_stderr() => {
-            screen.remark(error.render().to_string().trim_end());
+            screen.remark(parse::explained(&error).trim_end());
             return Exit::Usage;
         }
         Err(help) => {

@@ -1,6 +1,8 @@
 //! Parses values of options: ends of streams, positions, partitions, secrets.
 
 use std::convert::Infallible;
+use std::error::Error as _;
+use std::num::{IntErrorKind, ParseIntError};
 
 use causeway_api::stream::PlaceSettings;
 use causeway_api::{SecretInput, typed};
@@ -187,9 +189,37 @@ pub fn secret(text: &str) -> Result<SecretArgument, Infallible> {
     })
 }
 
+/// The text of a usage error. For a bad number it says what to type.
+pub(super) fn explained(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<ParseIntError>()) else { return text };
+    let wanted = match cause.kind() {
+        IntErrorKind::PosOverflow => "the number is too large",
+        IntErrorKind::Empty | IntErrorKind::InvalidDigit => "type a whole number, without a unit or separators",
+        _ => return text,
+    };
+    text.replace(&cause.to_string(), wanted)
+}
+
 #[cfg(test)]
 mod tests {
+    use clap::Parser as _;
+
     use super::*;
+    use crate::cli::args::Arguments;
+
+    #[test]
+    fn a_bad_number_is_refused_with_the_form_that_works() {
+        for (flag, words) in [
+            ("--deadline-seconds=5m", "type a whole number"),
+            ("--accept-skipped=1,000", "type a whole number"),
+            ("--accept-skipped=99999999999999999999", "the number is too large"),
+        ] {
+            let error =
+                Arguments::try_parse_from(["causeway", "link", "switchover", "dr", "--to=b", flag]).unwrap_err();
+            assert!(explained(&error).contains(words), "{error}");
+        }
+    }
 
     #[test]
     fn positions_are_read_and_shown_as_they_are_typed() {
