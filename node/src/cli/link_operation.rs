@@ -122,7 +122,8 @@ fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Re
             (format!("producers are at {primary}, not at {to}"), format!("causeway link switchover {name} --to {to}"))
         }
     };
-    Err(Failure::new(ErrorCode::CannotSwitch, why).advise(advice))
+    // Scripts tell a move that was turned back from one that was refused by the exit code.
+    Err(Failure { exit: Exit::Failed, ..Failure::new(ErrorCode::CannotSwitch, why).advise(advice) })
 }
 
 /// Shows the messages that only one instance contains.
