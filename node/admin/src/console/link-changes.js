@@ -151,6 +151,12 @@ function movePlan(answer, ...more) {
   return [notice(state, el("b", {}, first)), sentences([...rest, ...more])];
 }
 
+function nextSteps(answer) {
+  if (answer.verdict === "refused") return [];
+  if (isRefused(answer)) return [t("To move all the same, go back and open More settings.")];
+  return [t("Move consumers that do not follow at any time. They continue where they stopped.")];
+}
+
 export function switchOver(link) {
   const standby = standbyOf(link);
   change({
@@ -181,8 +187,7 @@ export function switchOver(link) {
     ],
     request: moving(link, "switchover"),
     isRefused,
-    plan: (answer) =>
-      movePlan(answer, t("Move consumers that do not follow at any time. They continue where they stopped.")),
+    plan: (answer) => movePlan(answer, ...nextSteps(answer)),
     toast: t("The switchover has begun."),
     typed: link.name,
     danger: true,
