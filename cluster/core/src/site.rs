@@ -213,13 +213,15 @@ pub enum Obstacle {
     StreamPaused(Name),
     #[error("stream {0} is stopped by a fault: causeway stream show {0}")]
     StreamFaulted(Name),
-    #[error("{0} does not answer: causeway instance test {0}")]
+    #[error("{0} does not answer, or takes no messages: causeway instance test {0}")]
     NoAnswer(Name),
     /// Somebody aborted or replaced the link's own operation.
     #[error("another command has changed the operation of link {0}: causeway audit list")]
     Diverted(Name),
     #[error("link {0} missed its deadline, and was turned back: causeway link show {0}")]
     Expired(Name),
+    #[error("link {0} was checked again, and has a problem: causeway link readiness {0}")]
+    FailedCheck(Name),
 }
 
 /// Commands for sites. Those for an operation name the version of the site, so that they cannot reach a later one.
@@ -254,4 +256,6 @@ pub enum SiteCommand {
     Abort { site: Name, version: u64 },
     /// Lets a failover start the stage after this one. Does nothing if it has.
     EndWait { site: Name, version: u64, stage: u32 },
+    /// Blocks those of these links that still wait for their stage.
+    Block { site: Name, version: u64, links: BTreeSet<Name> },
 }

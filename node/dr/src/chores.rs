@@ -8,7 +8,8 @@
 //! | created again, or its copy is opened at the primary | it gets new streams |
 //!
 //! A broker that has lost its store lacks topics too, and a failover has to open those. So a topic counts as deleted
-//! only if each of its brokers says that it is missing, and still has another topic of the link.
+//! only if each of its brokers says that it is missing, one still has another topic of the link, and none has lost one.
+//! A two-way link waits until the topic is deleted at both instances.
 //!
 //! Every node does this. The state machine ignores outdated reports.
 
@@ -93,12 +94,9 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         let (view, link, is_full) = (self.view, self.link, memory.round.is_multiple_of(FULL_ROUND));
         if is_full && link.copies_both_ways() {
             let streams = link.ends().into_iter().flat_map(|from| view.selected_streams_from(link, from));
-            for stream in streams.filter(|stream| !view.to_retarget(link, stream).is_empty()) {
+            for stream in streams.filter(|stream| view.needs_retarget(link, stream)) {
                 self.commit(ChoreCommand::Retarget { stream: stream.id }).await;
             }
-        }
-        if link.spec.direction == Direction::TwoWay {
-            return;
         }
         self.read_figures(memory);
         // From the second round on, so that messages in flight have arrived.
@@ -107,10 +105,21 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         }
         if is_full && !link.is_moving() {
             self.review_deleted().await;
-            if let Err(RequestError { why, .. }) = self.refill_copies(memory).await {
+            if !self.is_two_way()
+                && let Err(RequestError { why, .. }) = self.refill_copies(memory).await
+            {
                 tracing::debug!(link = %link.spec.name, why, "failed to look for deleted topics at the standby");
             }
         }
+    }
+
+    fn is_two_way(&self) -> bool {
+        self.link.spec.direction == Direction::TwoWay
+    }
+
+    /// True if each broker of the link at an instance has told its topics.
+    fn is_complete(&self, at: &Name, tables: &Tables) -> bool {
+        !tables.is_empty() && self.view.brokers_of_link(self.link, at).iter().all(|broker| tables.contains_key(*broker))
     }
 
     async fn commit(&self, chore: ChoreCommand) {
@@ -164,20 +173,24 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             self.tables(at, suspects.iter().map(|stream| stream.spec.source.topic.clone())),
             self.tables(link.standby(), suspects.iter().map(|stream| stream.spec.target.topic.clone())),
         );
-        let missing = Vec::from_iter(suspects.into_iter().filter(|stream| !has(&here, &stream.spec.source.topic)));
-        let mut intact = BTreeSet::new();
+        let mut missing = Vec::from_iter(suspects.into_iter().filter(|stream| !has(&here, &stream.spec.source.topic)));
+        if self.is_two_way() {
+            let is_known = self.is_complete(link.standby(), &there);
+            missing.retain(|stream| is_known && !has(&there, &stream.spec.target.topic));
+        }
+        let mut stores = BTreeMap::new();
         for broker in here.keys().filter(|_| !missing.is_empty()) {
-            intact.extend(self.has_its_store(broker, memory).await.then_some(&**broker));
+            stores.insert(&**broker, self.has_its_store(broker, memory).await);
         }
         for stream in missing {
             let copy = &stream.spec.target.topic;
             let brokers = self.brokers_of(stream, there.is_empty() || has(&there, copy));
             // The link before this one fills it again.
-            let is_filled = view
-                .links_at(&stream.spec.source)
-                .iter()
-                .any(|(other, topic)| other.may_fill(at) && !other.extensions.deleted.contains_key(*topic));
-            if brokers.is_empty() || !brokers.is_subset(&intact) || is_filled {
+            let is_filled = view.links_at(&stream.spec.source).iter().any(|(other, topic)| {
+                other.id != link.id && other.may_fill(at) && !other.extensions.deleted.contains_key(*topic)
+            });
+            let known = brokers.iter().filter_map(|broker| stores.get(broker).copied().unwrap_or(Some(false)));
+            if known.min() != Some(true) || is_filled {
                 continue;
             }
             let uncopied = view.partitions_of(stream.id).filter_map(|(id, partition)| {
@@ -206,15 +219,13 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         if is_awaited { BTreeSet::new() } else { view.brokers_of_link(link, &link.primary) }
     }
 
-    /// True if a broker of the primary still has the longest queue of the link's other topics.
-    async fn has_its_store(&self, broker: &str, memory: &Memory) -> bool {
+    /// True if a broker of the primary still has the longest queue of the link's other topics; none if it had none.
+    async fn has_its_store(&self, broker: &str, memory: &Memory) -> Option<bool> {
         let others = self.outgoing().filter(|stream| !memory.suspects.contains_key(&stream.id));
         let queues = others.flat_map(|stream| expected(self.view, stream, &self.link.primary));
-        let Some(longest) = queues.filter(|known| known.queue.broker == broker).max_by_key(|known| known.end) else {
-            return false;
-        };
+        let longest = queues.filter(|known| known.queue.broker == broker).max_by_key(|known| known.end)?;
         let losses = Losses::among(&self.context.instances, vec![longest], &self.link.primary).await;
-        losses.is_ok_and(|losses| losses.streams.is_empty())
+        Some(losses.is_ok_and(|losses| losses.streams.is_empty()))
     }
 
     /// Finds deleted topics that are in use again, or gone at both instances.
@@ -225,15 +236,13 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             (at, self.tables(at, deleted().map(|(topic, _)| view.topic_at(link, topic, at).topic)).await)
         });
         let sides = join_all(sides).await;
-        let is_complete = sides.iter().all(|(at, tables)| {
-            !tables.is_empty() && view.brokers_of_link(link, at).iter().all(|broker| tables.contains_key(*broker))
-        });
+        let is_complete = sides.iter().all(|(at, tables)| self.is_complete(at, tables));
         for (topic, gone) in deleted() {
             let (mut exists, mut used_at) = (false, None);
             for (at, tables) in &sides {
                 let end = view.topic_at(link, topic, at);
                 exists |= has(tables, &end.topic);
-                let is_used = if **at == gone.instance {
+                let is_used = if **at == gone.instance || self.is_two_way() {
                     has(tables, &end.topic)
                 } else {
                     **at == link.primary

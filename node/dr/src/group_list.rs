@@ -19,6 +19,7 @@ use crate::links::liveness::in_time;
 use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
 use crate::offsets::pops::Pops;
 use crate::offsets::skips::{Counter, Skips, SkipsByGroup, StandbyOffsets};
+use crate::offsets::stopped::Stopped;
 use crate::offsets::stream_groups::StreamGroups;
 use crate::offsets::sync::keeps_groups;
 use crate::offsets::translator::OffsetTranslator;
@@ -35,6 +36,8 @@ struct GroupFacts {
     recorded: usize,
     /// Messages that it has consumed at the primary, although its offsets are still synced from the standby.
     ahead: u64,
+    /// Messages that it has not consumed at the standby, where it has stayed, and that the primary no longer has.
+    stranded: u64,
     /// Topics in which its offsets are the progress of a stream.
     left_out: BTreeSet<String>,
 }
@@ -64,7 +67,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     });
     // The checkpoints must not be older than those offsets either.
     let (standby, view) = (standby.await, &*context.cluster.view());
-    let (mut skips, mut untranslated) = (Ok(SkipsByGroup::new()), None);
+    let (mut skips, mut untranslated, mut has_all_topics) = (Ok(SkipsByGroup::new()), None, false);
     let ways = link.copy_directions();
     let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
     let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
@@ -75,10 +78,25 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
                 (Err(failure), _) | (_, Err(failure)) => Err(failure.clone()),
                 (Ok((ends, comparison)), Ok(standby)) => {
                     let counter = Counter { ends, view, link, standby, comparison };
-                    untranslated = counter.looks().find_map(|(_, look)| look.failure.clone());
+                    has_all_topics = counter.has_all_topics();
+                    let filling = (!has_all_topics).then(|| format!("topics of {} are being filled", way.1));
+                    untranslated = counter.looks().find_map(|(_, look)| look.failure.clone()).or(filling);
                     in_time(Instant::now() + REQUEST_TIMEOUT, counter.count()).await
                 }
             };
+        }
+        if let Ok((ends, comparison)) = &compared
+            && *way.0 == link.primary
+        {
+            let stopped = in_time(Instant::now() + REQUEST_TIMEOUT / 2, Stopped::find(ends, view, link)).await;
+            untranslated = untranslated.or(stopped.as_ref().err().map(ToString::to_string));
+            for (group, stopped) in stopped.unwrap_or_default() {
+                untranslated.get_or_insert_with(|| stopped.why());
+                let look = GroupLook { failure: Some(stopped.why()), ..GroupLook::default() };
+                let known = groups.entry(group).or_default();
+                known.looks.push(look);
+                known.recorded += if comparison.missing.is_empty() { stopped.queues } else { 0 };
+            }
         }
         // In a two-way link, offsets of a group are synced to the instance where it is not consumed.
         let is_synced = |place: &GroupTopic| {
@@ -110,6 +128,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
             let known = groups.entry(place.group).or_default();
             if link.is_closed(way.0) {
                 known.ahead = known.ahead.saturating_add(ahead(&look));
+                known.stranded = known.stranded.saturating_add(look.expired);
             }
             known.looks.push(look);
         }
@@ -122,8 +141,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     let deleted = deleted.into_iter().filter(|group| !groups.contains_key(group)).collect();
     let remarks = context.links.group_remarks(link.id);
     let items = groups.into_iter().map(|(name, known)| {
-        let is_counted =
-            link.spec.direction == Direction::OneWay && known.looks.iter().all(|look| look.failure.is_none());
+        let is_counted = has_all_topics && known.looks.iter().all(|look| look.failure.is_none());
         let skipped = skips.as_ref().ok().map(|skips| skips.get(&name).map_or(0, Skips::total));
         GroupView { skipped_messages: skipped.filter(|_| is_counted), ..shown(link, name, known, (&remarks, &missing)) }
     });
@@ -208,7 +226,7 @@ pub async fn looks(
 fn shown(
     link: &Link,
     name: String,
-    GroupFacts { looks, recorded, ahead, left_out }: GroupFacts,
+    GroupFacts { looks, recorded, ahead, stranded, left_out }: GroupFacts,
     (remarks, missing): (&GroupRemarks, &[String]),
 ) -> GroupView {
     let first = || GroupTopic { group: name.clone(), topic: String::new() };
@@ -236,12 +254,16 @@ fn shown(
             named(left_out)
         )
     });
+    let stranded = (stranded > 0).then(|| {
+        let (standby, messages) = (link.standby(), counted(stranded, "message"));
+        format!("only {standby} still has {messages} of its backlog: consume them there before the group moves")
+    });
     GroupView {
         home,
         queues: standings().count().saturating_add(recorded),
         repeated_messages: if recorded > 0 || failure().is_some() { None } else { repeated.chain([Some(ahead)]).sum() },
         skipped_messages: None,
-        why: remark.or_else(failure).or_else(unknown).or(of_stream),
+        why: stranded.or(remark).or_else(failure).or_else(unknown).or(of_stream),
         held_back: remarks.held_back.get(&name).cloned(),
         name,
     }

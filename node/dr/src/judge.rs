@@ -35,6 +35,8 @@ pub struct Consent {
     pub force: bool,
     /// Maximum number of messages that groups may skip. Force does not raise it.
     pub skipped: u64,
+    /// Deadline that the operator has chosen: producers may wait that long.
+    pub deadline_seconds: Option<u32>,
 }
 
 /// The findings of a link. They are the same for every question.
@@ -109,8 +111,10 @@ impl Judgement<'_> {
     /// The findings that matter to a question, worst first. Those with the operator's consent are warnings.
     #[must_use]
     pub fn answer(&self, question: Question, consent: Consent) -> Vec<(MoveVerdict, &Finding)> {
+        let deadline = f64::from(consent.deadline_seconds.unwrap_or(0));
+        let is_in_time = |finding: &Finding| matches!(finding, Finding::LongBacklog(_, seconds) if *seconds < deadline);
         let verdict = |finding: &Finding| match finding.kind().verdict(question)? {
-            MoveVerdict::NeedsForce if consent.force => Some(MoveVerdict::Warning),
+            MoveVerdict::NeedsForce if consent.force || is_in_time(finding) => Some(MoveVerdict::Warning),
             MoveVerdict::NeedsAcceptance if self.known_skips() <= consent.skipped => Some(MoveVerdict::Warning),
             verdict => Some(verdict),
         };

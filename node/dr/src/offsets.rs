@@ -17,6 +17,7 @@ pub(crate) mod policy;
 pub mod pops;
 mod shared_queues;
 pub mod skips;
+pub(crate) mod stopped;
 pub mod stream_groups;
 pub mod sync;
 pub mod translator;

@@ -1,6 +1,6 @@
 //! Chores beside a running link, on stub brokers: topics move to another link, and groups are deleted.
 
-use causeway_tests::estate::{Estate, StubBroker, group};
+use causeway_tests::estate::{Estate, StubBroker, commit, group};
 use causeway_tests::link::wait;
 use causeway_tests::members::succeeded;
 use causeway_tests::scenario::node::{Node, NodeSettings};
@@ -108,6 +108,11 @@ fn a_deleted_group_is_left_out_until_it_commits_and_the_standby_gets_its_groups_
     assert_eq!(names(&groups["items"]), ["readers-0", "readers-2"]);
     assert_eq!(groups["deleted"], json!(["readers-1"]));
     world.run("link sync-settings dr");
+    world.ht.stub.store().groups.clear();
+    world.run("link refill dr");
+    world.wait_streams("dr", 3);
+    [0, 2].into_iter().for_each(|number| commit(&world.qd.stub.address(), number, 0));
+    wait(&world.node, "/v1/links/dr", "the live groups", |_| matches!(at_standby(), [true, _, true]));
     assert_eq!(at_standby(), [true, false, true]);
 
     world.qd.stub.store().groups.remove(&group(2));

@@ -3,11 +3,12 @@
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use causeway_tests::estate::{StubBroker, topic};
+use causeway_tests::aged::{becomes, skipped_and_repeated};
+use causeway_tests::estate::{Estate, StubBroker, topic};
 use causeway_tests::link::{LINK, wait};
 use serde_json::{Value, json};
 
-use crate::stub_pair::Pair;
+use crate::stub_pair::{CREATE, Pair};
 
 /// Whether a topic is open to producers, and its number of messages; none if it does not exist.
 fn found(broker: &StubBroker, number: u64) -> Option<(bool, usize)> {
@@ -94,9 +95,9 @@ fn a_deleted_copy_is_made_again_and_an_emptied_primary_deletes_nothing() {
 #[test]
 fn a_late_switchover_reopens_the_primary_and_says_why_also_after_a_restart() {
     let (mut pair, _) = Pair::linked((1, 1));
-    let failure = |pair: &Pair, line: &str| {
+    let failure = |pair: &Pair, line: &str, exit: i32| {
         let output = pair.node.command(&Vec::from_iter(line.split(' ')));
-        assert!(!output.status.success(), "{output:?}");
+        assert_eq!(output.status.code(), Some(exit), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
     let hold_up = |pair: &Pair| {
@@ -106,10 +107,10 @@ fn a_late_switchover_reopens_the_primary_and_says_why_also_after_a_restart() {
     let switch = "link switchover dr --to target --route-seconds 5";
     wait_streams(&pair, &json!({ "running": 1 }));
     assert!(pair.run(&format!("{switch} --dry-run")).contains("not open after 130 s"));
-    assert!(failure(&pair, &format!("{switch} --deadline-seconds 5")).contains("CWY-0102"));
+    assert!(failure(&pair, &format!("{switch} --deadline-seconds 5"), 2).contains("CWY-0102"));
     let said = scope(|threads| {
         threads.spawn(|| hold_up(&pair));
-        failure(&pair, &format!("{switch} --deadline-seconds 8"))
+        failure(&pair, &format!("{switch} --deadline-seconds 8"), 1)
     });
     for text in [said, pair.run("link show dr")] {
         let text = Vec::from_iter(text.split_whitespace()).join(" ");
@@ -125,7 +126,42 @@ fn a_late_switchover_reopens_the_primary_and_says_why_also_after_a_restart() {
     hold_up(&pair);
     pair.node.kill9();
     pair.node.start_again();
-    failure(&pair, "site wait east");
+    failure(&pair, "site wait east", 1);
     let link = wait(&pair.node, LINK, "the end", |link| link["operation"].is_null());
     assert_eq!((&link["unfinished"]["cause"], found(&pair.source, 0)), (&json!("deadline"), Some((true, 1))));
+}
+
+#[test]
+fn a_two_way_link_forgets_a_topic_that_is_deleted_at_both_instances() {
+    let pair = Pair::start();
+    Estate::create(&pair.source.stub.address(), (2, 1), 16);
+    pair.run(&format!("{CREATE} --two-way"));
+    wait_streams(&pair, &json!({ "running": 4 }));
+    [&pair.source, &pair.target].into_iter().for_each(|broker| delete(broker, 1));
+    wait_streams(&pair, &json!({ "running": 2 }));
+    pair.target.stub.store().create_topic(&topic(1), 1);
+    append(&pair.target, 1, "new");
+    wait_streams(&pair, &json!({ "running": 4 }));
+    assert_eq!([found(&pair.source, 1), found(&pair.target, 1)], [Some((true, 1)); 2]);
+}
+
+#[test]
+fn a_group_would_skip_the_originals_of_a_removed_queue_until_it_is_retired() {
+    let pair = Pair::start();
+    pair.target.stub.store().create_topic(&topic(0), 2);
+    let estate = Estate::create(&pair.source.stub.address(), (1, 1), 16);
+    pair.run(CREATE);
+    estate.wait_consumed(&pair.target.stub.address(), 0);
+    let switch = |to| pair.run(&format!("link switchover dr --to {to} --route-seconds 0"));
+    let would_skip = |count| becomes(&Some((count, 0)), || skipped_and_repeated(&pair.node, "readers-0"));
+    switch("target");
+    pair.target.stub.store().append(&topic(0), 1, b"original", b"").unwrap();
+    pair.target.stub.wake();
+    wait(&pair.node, LINK, "its copy", |_| found(&pair.source, 0) == Some((false, 2)));
+    switch("source");
+    pair.target.stub.store().queue_counts.insert(topic(0), (1, 1));
+    would_skip(1);
+    pair.run("link retire-queues dr --yes");
+    would_skip(0);
+    assert_eq!(found(&pair.target, 0), Some((false, 2)));
 }

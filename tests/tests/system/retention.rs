@@ -6,7 +6,7 @@ use std::time::Duration;
 use causeway_rocketmq::stub::StubOptions;
 use causeway_tests::aged::{Numbers, becomes, skipped_and_repeated};
 use causeway_tests::estate::StubBroker;
-use causeway_tests::link::{LINK, wait};
+use causeway_tests::link::{GROUPS, LINK, wait};
 
 use crate::stub_pair::{CREATE, Pair};
 
@@ -66,6 +66,8 @@ fn uncopied_messages_that_expire_need_a_decision_only_if_a_group_needs_them() {
     target.wait_held((0..40).chain(50..60));
     miss(60, 69);
     stays_faulted(&pair, "dr.orders", "CWY-0402");
+    let group = &pair.node.get(GROUPS)["items"][0];
+    assert!(group["skipped_messages"].is_null() && group.to_string().contains("not consumed 1 message"), "{group}");
     source.commit("billing", 70);
     has_passed(&pair, 10.0);
     target.wait_held((0..40).chain(50..60).chain(70..80));
@@ -157,4 +159,46 @@ fn a_refill_brings_originals_that_the_old_primary_has_deleted_and_nothing_return
     switch(&pair, "source");
     assert_eq!(source.consume("billing"), Vec::from_iter((700..3_010).chain(300..700)));
     assert_eq!(target.held(), Vec::from_iter(350..3_010));
+}
+
+#[test]
+fn a_new_group_that_lags_gets_its_offset_on_a_switched_link() {
+    let (pair, source, target) = linked();
+    switch(&pair, "target");
+    target.commit("from-the-start", 0);
+    source.wait_committed("from-the-start", 0);
+    target.send(40..50);
+    switch(&pair, "source");
+    source.send(50..60);
+    for offset in [0, 20, 40, 45, 55] {
+        let group = format!("at-{offset}");
+        source.commit(&group, offset);
+        target.wait_committed(&group, offset);
+        becomes(&Some((0, 0)), || skipped_and_repeated(&pair.node, &group));
+    }
+    target.commit("at-20", 30);
+    becomes(&Some((10, 0)), || skipped_and_repeated(&pair.node, "at-20"));
+    pair.run("link follow-group dr at-20");
+    target.wait_committed("at-20", 20);
+}
+
+#[test]
+fn a_group_keeps_its_offset_when_the_copies_that_placed_it_expire() {
+    let (pair, source, target) = linked();
+    let group_has = |counts| becomes(&Some(counts), || skipped_and_repeated(&pair.node, "abandoned"));
+    source.commit("stays", 10);
+    target.wait_committed("stays", 10);
+    switch(&pair, "target");
+    target.commit("abandoned", 20);
+    source.wait_committed("abandoned", 20);
+    expire(&pair.target, 30);
+    wait(&pair.node, GROUPS, "the backlog", |groups| groups.to_string().contains("only source still has 20 messages"));
+    group_has((0, 0));
+    target.send(40..50);
+    pair.node.wait_through("dr.back.orders", 50);
+    group_has((0, 0));
+    source.wait_committed("abandoned", 20);
+    // Of the messages that a trial consumer takes, the primary has only those from 30 on.
+    source.commit("abandoned", 35);
+    group_has((5, 0));
 }

@@ -105,3 +105,21 @@ fn a_site_adds_up_a_late_start_and_a_group_that_no_link_selects() {
     wait_skipped(&pair, 10);
     expect(&pair, &format!("{switchover} 41"), 0, "2 of 2 links are there");
 }
+
+#[test]
+fn a_site_that_was_blocked_judges_its_later_stages_again() {
+    let (pair, _) = lagging(2);
+    for (number, link) in [(0, "dr"), (1, "first")] {
+        pair.run(&format!("link create {link} --from source --to target --include {}", topic(number)));
+        wait_synced(&pair, &format!("/v1/links/{link}/groups"), "source");
+    }
+    pair.run("site create east --stage first --stage dr");
+    pair.run("site switchover east --route-seconds 3 --no-wait");
+    pair.run("link abort first");
+    commit(&pair.target.stub.address(), 0, 100);
+    expect(&pair, "site skip east", 1, "link dr was checked again");
+    assert!(pair.node.get(LINK)["operation"].is_null());
+    expect(&pair, "site retry east", 5, "--accept-skipped 30");
+    pair.run("site retry east --accept-skipped 30");
+    assert_eq!(pair.node.get(LINK)["primary"], "target");
+}

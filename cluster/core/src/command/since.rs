@@ -17,6 +17,7 @@ impl Command {
         match self {
             Self::CreateStream { spec } if spec.name().is_long() => 6,
             Self::PutStream { spec, .. } if spec.name.is_long() => 6,
+            Self::Site(crate::site::SiteCommand::Block { .. }) => 8,
             Self::Initialise { .. }
             | Self::NodeStarted { .. }
             | Self::PutInstance { .. }

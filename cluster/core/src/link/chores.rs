@@ -28,7 +28,7 @@ pub enum ChoreCommand {
     Recreated { link: LinkId, topic: String, noticed: Timestamp, instance: Name },
     /// The copy of a deleted topic is gone too. Removes its streams.
     Forget { link: LinkId, topic: String, noticed: Timestamp },
-    /// Finds other target queues for a stream that copies into retired ones.
+    /// Finds other queues for the messages of a stream's retired target queues.
     Retarget { stream: StreamId },
 }
 

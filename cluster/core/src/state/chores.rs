@@ -106,24 +106,36 @@ impl State {
         self.target_queues(stream, |phase| matches!(phase, QueuePhase::Retired(_)))
     }
 
-    /// Partitions that copy into retired queues, and can get others now.
-    #[must_use]
-    pub fn to_retarget(&self, link: &Link, stream: &Stream) -> Vec<PartitionId> {
+    /// Partitions that copy into retired queues.
+    fn stranded(&self, stream: &Stream) -> Vec<PartitionId> {
         let retired = self.retired_targets(stream);
-        let is_possible = || match link.is_closed(&stream.spec.target.instance) {
-            true => self.expect_refillable(&link.spec.name).is_ok(),
-            false => !self.target_queues(stream, |phase| phase == QueuePhase::Open).is_empty(),
-        };
         let stranded = self.partitions_of(stream.id).filter(|(_, partition)| retired.contains(&partition.target));
-        let stranded = Vec::from_iter(stranded.map(|(id, _)| id.clone()));
-        if stranded.is_empty() || is_possible() { stranded } else { Vec::new() }
+        stranded.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// True if a stream's target has retired queues, and can be given their messages now. A standby also lacks those
+    /// that were produced in such a queue.
+    #[must_use]
+    pub fn needs_retarget(&self, link: &Link, stream: &Stream) -> bool {
+        let is_stranded = !self.stranded(stream).is_empty();
+        if !link.is_closed(&stream.spec.target.instance) {
+            return is_stranded && !self.target_queues(stream, |phase| phase == QueuePhase::Open).is_empty();
+        }
+        let mut back = self.opposite_of(stream).into_iter().flat_map(|opposite| self.partitions_of(opposite.id));
+        let has_lost_originals = back.any(|(_, Partition { queue, checkpoint, .. })| {
+            matches!(queue.phase, QueuePhase::Retired(_))
+                && !queue.is_replaced()
+                && Some(queue.since) > link.extensions.moved_at
+                && checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.source_next > 0)
+        });
+        (is_stranded || has_lost_originals) && self.expect_refillable(&link.spec.name).is_ok()
     }
 
     /// A standby gets the messages of its retired queues again. An instance with consumers only gets later ones.
     fn retarget(&mut self, id: StreamId, entry: Entry) -> Option<()> {
         let stream = self.stream_by_id(id)?.clone();
-        let (link, at) = (self.link_of_stream(&stream)?, &stream.spec.target.instance);
-        let stranded = Some(self.to_retarget(link, &stream)).filter(|stranded| !stranded.is_empty())?;
+        let link = self.link_of_stream(&stream).filter(|link| self.needs_retarget(link, &stream))?;
+        let at = &stream.spec.target.instance;
         if link.is_closed(at) {
             let (name, retired) = (link.spec.name.clone(), self.retired_targets(&stream));
             self.note_loss(at, &[id], entry);
@@ -138,7 +150,7 @@ impl State {
         };
         let open = self.target_queues(&stream, |phase| phase == QueuePhase::Open);
         let mut loads = BTreeMap::from_iter(open.into_iter().map(load));
-        for id in &stranded {
+        for id in &self.stranded(&stream) {
             let partition = self.partitions.get_mut(id)?;
             // The number of a queue can be a priority.
             let number = partition.target.queue;

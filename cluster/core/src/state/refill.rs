@@ -31,7 +31,7 @@ impl State {
                 self.note_loss(&standby, &streams, entry);
                 self.links.entry(link.clone()).and_modify(|link| {
                     link.extensions.brokers.clear();
-                    link.extensions.refilled_at = (entry.version >= 8).then_some(entry.at);
+                    link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
                 });
             }
             RecoveryCommand::Replace { instance, by } => {

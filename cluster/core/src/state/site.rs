@@ -55,6 +55,14 @@ impl State {
                 self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = entry.has_deadlines());
                 Ok(self.keep_operation(site, operation))
             }
+            SiteCommand::Block { site, version, links } => {
+                let mut operation = self.site_operation((site, *version))?.clone();
+                let waiting = operation.moves.iter_mut().filter(|one| one.state == MoveState::Waiting);
+                for one in waiting.filter(|one| links.contains(&one.link)) {
+                    one.block(Obstacle::FailedCheck(one.link.clone()));
+                }
+                Ok(self.keep_operation(site, operation))
+            }
             SiteCommand::EndWait { site, version, stage } => {
                 let waits = |operation: &&SiteOperation| {
                     operation.request.kind == OperationKind::Failover

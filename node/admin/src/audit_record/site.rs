@@ -31,6 +31,9 @@ pub(super) fn describe(view: &State, command: &SiteCommand) -> AuditedChange {
         SiteCommand::Skip { site, links, .. } => {
             AuditedChange::new("site.skip", site, Value::Null, json!({ "links": links }))
         }
+        SiteCommand::Block { site, links, .. } => {
+            AuditedChange::new("site.block", site, Value::Null, json!({ "links": links }))
+        }
         SiteCommand::Abort { site, .. } => AuditedChange::new("site.abort", site, Value::Null, Value::Null),
         // Proposed only by nodes, not by users.
         SiteCommand::EndWait { site, .. } => AuditedChange::new("cluster.change", site, Value::Null, Value::Null),

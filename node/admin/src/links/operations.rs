@@ -60,7 +60,7 @@ async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, pa
     if !dry_run {
         expect_majority(&app, None)?;
     }
-    let (dr, consent) = (app.context.dr(), Consent { force, skipped: accept_skipped });
+    let (dr, consent) = (app.context.dr(), Consent { force, skipped: accept_skipped, deadline_seconds });
     let judged = Move::of(&dr, who.asker(&whole, &view), link, OperationKind::Switchover, consent).await;
     judged.expect_allowed(dry_run)?;
     let plan = plan::switchover::plan(&dr, &judged, &options).await?;
@@ -88,7 +88,7 @@ async fn failover(app: Data<AppState>, who: Identity, request: HttpRequest, path
     whole.expect_switchable(&link.spec.name, OperationKind::Failover, &to)?;
     expect_majority(&app, Some(by_hand(link)))?;
     let _permit = app.probe_permit()?;
-    let consent = Consent { force, skipped: 0 };
+    let consent = Consent { force, ..Consent::default() };
     let judged = Move::of(&app.context.dr(), who.asker(&whole, &view), link, OperationKind::Failover, consent).await;
     judged.expect_allowed(dry_run)?;
     if dry_run {

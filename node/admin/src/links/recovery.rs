@@ -54,7 +54,7 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
         app.change(&who, Command::Recovery(RecoveryCommand::Refill { link: name.clone() })).await?;
         format!("link {name} fills {standby} from {primary}: see causeway link readiness {name}")
     };
-    let expired = if view.cluster_version >= 8 {
+    let expired = if view.has_deadlines() {
         format!(
             "messages that {standby} has deleted and a group still needs are stored after newer ones: a group that \
              is behind at a move gets them out of order or again, as counted by causeway link groups {name}"
@@ -62,7 +62,9 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     } else {
         format!("messages that have expired at {standby} are brought only after causeway cluster finish-upgrade")
     };
-    Ok(json(&ChangePlan { dry_run, effects: vec![effect, expired] }))
+    let back = (link.copies_both_ways() && !link.undecided)
+        .then(|| format!("{primary} gets the messages that only {standby} has, unless it has expired or retired them"));
+    Ok(json(&ChangePlan { dry_run, effects: [effect, expired].into_iter().chain(back).collect() }))
 }
 
 async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -6,6 +6,7 @@ use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::site::{RetrySiteQuery, SkipSiteQuery};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
@@ -58,7 +59,10 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
     }
     let _permit = app.probe_permit()?;
     let whole = app.context.cluster.view();
-    let (kind, consent) = (operation.request.kind, Consent { force, skipped: accept_skipped });
+    let (kind, consent) = (
+        operation.request.kind,
+        Consent { force, skipped: accept_skipped, deadline_seconds: site.extensions.deadline_seconds },
+    );
     let judged = LinkPlans::of(&app.context.dr(), who.asker(&whole, &view), kind, consent, &moves).await;
     refuse_for(judged.alive.iter().cloned().collect())?;
     let ready = || judged.links.values().filter(|link| link.state != MoveState::Blocked);
@@ -69,6 +73,7 @@ async fn retry(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
         let effects = ready().map(|ready| format!("link {} would be retried", ready.link)).chain(judged.blocked());
         return Ok(json(&ChangePlan { dry_run, effects: effects.collect() }));
     }
+    check_waiting(&app, &who, (&view, site)).await?;
     judged.prepare(&app.acting(&who)).await?;
     let is_failover = operation.request.kind == OperationKind::Failover;
     let links = ready().map(|ready| (ready.link.clone(), ready.lost_seconds.filter(|_| is_failover))).collect();
@@ -82,16 +87,35 @@ async fn skip(app: Data<AppState>, who: Identity, request: HttpRequest, path: Pa
     let (name, version) = (&site.spec.name, site.version);
     let operation = view.site_operation((name, version))?;
     let links = chosen(site, operation, &links)?;
-    if !dry_run {
-        return commit(&app, &who, name, SiteCommand::Skip { site: name.clone(), version, links }).await;
-    }
     let mut effects = Vec::new();
-    for link in links {
+    for link in links.iter().cloned() {
         let one = operation.pending().find(|one| one.link == link);
         let one = one.ok_or_else(|| Refusal::from(SiteRefusal::NotPending { site: name.clone(), link }))?;
         effects.push(left_out(&view, one));
     }
-    Ok(json(&ChangePlan { dry_run, effects }))
+    if dry_run {
+        return Ok(json(&ChangePlan { dry_run, effects }));
+    }
+    // Producers of a moving link must not wait for the check.
+    if operation.pending().any(|one| one.state == MoveState::Blocked && links.contains(&one.link)) {
+        check_waiting(&app, &who, (&view, site)).await?;
+    }
+    commit(&app, &who, name, SiteCommand::Skip { site: name.clone(), version, links }).await
+}
+
+/// Judges the later stages of a switchover again, because it may have been blocked for hours.
+async fn check_waiting(app: &AppState, who: &Identity, (view, site): (&State, &Site)) -> Result<(), Error> {
+    let (whole, kind) = (app.context.cluster.view(), OperationKind::Switchover);
+    let operation = site.current().filter(|operation| operation.request.kind == kind && view.has_deadlines());
+    let waiting = operation.into_iter().flat_map(SiteOperation::pending).filter(|one| one.state == MoveState::Waiting);
+    let moves = Vec::from_iter(waiting.filter_map(|one| Some((view.links.get(&one.link)?, &one.to))));
+    let consent = Consent { deadline_seconds: site.extensions.deadline_seconds, ..Consent::default() };
+    let links = LinkPlans::of(&app.context.dr(), who.asker(&whole, view), kind, consent, &moves).await.stopped;
+    if !links.is_empty() {
+        let block = SiteCommand::Block { site: site.spec.name.clone(), version: site.version, links };
+        app.change(who, Command::Site(block)).await?;
+    }
+    Ok(())
 }
 
 async fn abort(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

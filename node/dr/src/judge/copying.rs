@@ -1,6 +1,7 @@
 //! Findings about the primary, its topics and their copies.
 
 use causeway_core::format::approximate;
+use causeway_core::name::Name;
 use causeway_core::rate_limit::RateLimit;
 use causeway_core::run_state::RunState;
 use causeway_core::site::Obstacle;
@@ -133,11 +134,14 @@ fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
 
 fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     use DifferenceKind::{Different, Missing};
-    if facts.asker.view.is_comparing(facts.link) {
+    let (view, link) = (facts.asker.view, facts.link);
+    let is_due = |stream: &StreamSurvey<'_>| view.has_deadlines() && view.needs_retarget(link, stream.committed);
+    if view.is_comparing(link) || facts.outgoing().any(is_due) {
         return vec![Some(Finding::Comparing(facts.node.comparison.clone()))];
     }
-    let lacking = facts.outgoing().flat_map(StreamSurvey::current).map(|part| part.committed.lacking()).sum();
+    let lacking = facts.outgoing().flat_map(StreamSurvey::current).map(lacking).sum();
     let lost = |topics: &Fact<Vec<String>>| topics.known().cloned().unwrap_or_default();
+    let unknown = |at: &Name, lost: &Fact<_>| Some(Finding::CopiesUnknown(at.clone(), lost.failure()?.clone()));
     let selected = || facts.node.streams.iter().filter(|stream| facts.link.spec.selects_stream(stream.committed));
     let lacks_copies = |stream: &&StreamSurvey<'_>| {
         stream.committed.spec.source.instance == *facts.from
@@ -154,7 +158,15 @@ fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
         some(selected().filter(lacks_copies)).map(Finding::CopiesMissing),
         some(selected().filter(differs)).map(Finding::CopiesDiffer),
         some(selected().filter(is_inexact)).map(Finding::ComparisonInexact),
+        unknown(facts.link.standby(), &facts.instances.lost_at_standby)
+            .or_else(|| unknown(&facts.link.primary, &facts.instances.lost_at_primary)),
     ]
+}
+
+/// Messages that a comparison found missing, and that are not copied yet. The checkpoint is a moment behind.
+fn lacking(PartitionSurvey { committed, figures, .. }: &PartitionSurvey<'_>) -> u64 {
+    let copied = committed.overlap().zip(figures.as_ref().and_then(|figures| figures.durable_next));
+    copied.map_or(u64::MAX, |(overlap, next)| overlap.lacking_from(next)).min(committed.lacking())
 }
 
 /// Kinds of differences that verification has found.

@@ -21,10 +21,11 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         let is_closed = facts.link.is_closed(facts.link.standby());
         let is_empty = proof.probed == 0 && proof.obstacles().is_empty() && proof.warnings.is_empty();
         found.extend([
-            any(
-                proof.problems.clone(),
-                if proof.probed == 0 { Finding::StandbyUnusable } else { Finding::StandbyImpaired },
-            ),
+            any(proof.problems.clone(), |problems| match problems.len() {
+                _ if proof.probed == 0 => Finding::StandbyUnusable(problems),
+                1 if !proof.missing.is_empty() => Finding::StandbyLacksTopics(proof.missing.clone()),
+                _ => Finding::StandbyImpaired(problems),
+            }),
             any(proof.warnings.clone(), Finding::StandbyRisks),
             any(proof.open.iter().filter(|_| is_closed).cloned(), Finding::StandbyOpen),
             is_empty.then_some(Finding::StandbyEmpty),

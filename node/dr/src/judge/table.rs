@@ -140,12 +140,14 @@ table! {
         [refuse  force   warn    refuse  force ] CopiesMissing(Streams)
         [warn    warn    warn    warn    warn  ] CopiesDiffer(Streams)
         [warn    warn    warn    warn    warn  ] ComparisonInexact(Streams)
+        [warn    warn    warn    warn    -     ] CopiesUnknown(Name, RequestError)
     }
     Standby {
         [refuse  refuse  refuse  refuse  refuse] StandbyAway(RequestError)
         [refuse  refuse  warn    refuse  refuse] StandbyBrokersAway(Vec<String>)
         [refuse  refuse  force   refuse  -     ] StandbyUnusable(Vec<String>)
         [refuse  refuse  warn    warn    -     ] StandbyImpaired(Vec<String>)
+        [refuse  refuse  warn    refuse  -     ] StandbyLacksTopics(Vec<String>)
         [refuse  refuse  warn    warn    -     ] StandbyUnknown(RequestError)
         [warn    warn    -       -       -     ] StandbyOpen(Vec<String>)
         [warn    warn    warn    warn    -     ] StandbyRisks(Vec<String>)
@@ -256,20 +258,29 @@ impl Kind {
         let is_unanswered = matches!(
             symptom,
             TopicsInterrupted | TopicsBehind | TopicsUnknown | SettingsUnknown | UsersUnknown | SkipsUnknown
-        ) || matches!(symptom, GroupsNotSynced | ClientsUnknown | DelayedUnknown);
+        ) || matches!(symptom, GroupsNotSynced | ClientsUnknown | DelayedUnknown | CopiesUnknown);
         match self {
             PrimaryAway | PrimaryBrokersAway => {
                 is_unanswered || matches!(symptom, PrimaryUnknown | TransactionsUnknown)
             }
             StandbyAway | StandbyBrokersAway => is_unanswered || matches!(symptom, StandbyUnknown | RtoMissed),
-            StandbyUnusable => matches!(symptom, TopicsInterrupted | RtoMissed),
+            StandbyUnusable => matches!(symptom, TopicsInterrupted | RtoMissed | CopiesUnknown),
+            StandbyImpaired | StandbyUnknown | TopicsInterrupted => symptom == CopiesUnknown,
+            StandbyLacksTopics => {
+                matches!(symptom, StandbyLostMessages | TopicsInterrupted | CopiesUnknown | SettingsDiffer)
+                    || matches!(symptom, SkipsExpired | SkipsUnknown | GroupsNotSynced)
+            }
+            TopicsStopped => matches!(symptom, GroupsNotSynced | SkipsUnknown),
             LinkPaused => matches!(symptom, TopicsStopped | WayBackStopped | GroupsNotSynced | SkipsUnsynced),
             QueuesUnreadable => matches!(symptom, TopicsInterrupted | NewQueues),
-            Comparing => matches!(symptom, NoTopics | TopicsBehind | GroupsNotSynced | SkipsUnknown | LagUnknown),
-            Filling => matches!(symptom, TopicsBehind | LongBacklog),
+            Comparing => {
+                matches!(symptom, NoTopics | TopicsBehind | GroupsNotSynced | SkipsUnsynced | SkipsUnknown | LagUnknown)
+            }
+            Filling => matches!(symptom, TopicsBehind | LongBacklog | SkipsUnknown),
             LongBacklog => symptom == TopicsBehind,
             StandbyLostMessages => matches!(symptom, CopiesMissing | SkipsUnknown),
-            PrimaryUnknown => symptom == TopicsUnknown,
+            PrimaryUnknown => matches!(symptom, TopicsUnknown | CopiesUnknown),
+            PrimaryLostMessages => symptom == TopicsInterrupted,
             PrimaryUnopened => symptom == TopicsClosed,
             NoTopics => symptom == StandbyEmpty,
             NoGroups => symptom == SkipsUnknown,

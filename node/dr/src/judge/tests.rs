@@ -114,6 +114,12 @@ pub(crate) fn differences<'a>(facts: &'a mut Facts<'_>) -> &'a mut [u64; 5] {
     &mut facts.node.streams[0].partitions[0].figures.as_mut().unwrap().verified.differences
 }
 
+/// A backlog of 1,000 s.
+fn fall_behind(facts: &mut Facts<'_>) {
+    (facts.node.streams[0].condition.state, facts.node.rate) = (RunState::CatchingUp, 1_000.0);
+    facts.node.streams[0].partitions[0].figures.as_mut().unwrap().source_maximum = Some(1_000_000);
+}
+
 fn word(verdict: Option<MoveVerdict>) -> &'static str {
     match verdict {
         None | Some(MoveVerdict::Allowed) => "-",
@@ -148,10 +154,7 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         ("topics_stopped: refuse refuse warn warn -", |it| it.node.streams[0].condition.state = RunState::Faulted),
         ("topics_interrupted: refuse force warn warn -", |it| it.node.streams[0].condition.state = RunState::Blocked),
         ("topics_behind: warn warn - - -", |it| it.node.streams[0].condition.state = RunState::CatchingUp),
-        ("long_backlog: warn force - - -", |it| {
-            (it.node.streams[0].condition.state, it.node.rate) = (RunState::CatchingUp, 1_000.0);
-            it.node.streams[0].partitions[0].figures.as_mut().unwrap().source_maximum = Some(1_000_000);
-        }),
+        ("long_backlog: warn force - - -", fall_behind),
         ("no_topics: refuse refuse warn refuse -", |it| it.node.streams.clear()),
         ("queues_unreadable: refuse refuse warn refuse -", |it| {
             edit(&mut it.instances.primary).unread.insert(some(), Unread { unknown: 2, unreadable: 2 });
@@ -160,7 +163,11 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         ("copies_missing: refuse force warn refuse force", |it| *differences(it) = [1, 1, 0, 0, 0]),
         ("copies_differ: warn warn warn warn warn", |it| *differences(it) = [0, 1, 0, 0, 0]),
         ("standby_lost_messages: refuse refuse warn refuse -", |it| it.instances.lost_at_standby = Known(some())),
-        ("primary_lost_messages: warn force warn warn -", |it| it.instances.lost_at_primary = Known(some())),
+        ("primary_lost_messages: warn force warn warn -", |it| {
+            (it.instances.lost_at_primary, it.node.streams[0].condition.state) = (Known(some()), RunState::Blocked);
+        }),
+        ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_standby = Unknown(away())),
+        ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_primary = Unknown(away())),
         ("standby_away: refuse refuse refuse refuse refuse", |it| it.instances.silent_at_standby = Unknown(away())),
         ("standby_brokers_away: refuse refuse warn refuse refuse", |it| {
             edit(&mut it.instances.proof).away.insert(some(), some());
@@ -169,6 +176,10 @@ fn each_fact_is_one_finding_with_its_verdicts() {
             it.instances.proof = Known(Proof { problems: some(), ..Proof::default() });
         }),
         ("standby_impaired: refuse refuse warn warn -", |it| edit(&mut it.instances.proof).problems = some()),
+        ("standby_lacks_topics: refuse refuse warn refuse -", |it| {
+            it.instances.proof = Known(Proof { probed: 1, problems: some(), missing: some(), ..Proof::default() });
+            (it.instances.lost_at_standby, it.node.streams[0].condition.state) = (Known(some()), RunState::Blocked);
+        }),
         ("standby_unknown: refuse refuse warn warn -", |it| it.instances.proof = Unknown(away())),
         ("standby_open: warn warn - - -", |it| edit(&mut it.instances.proof).open = some()),
         ("standby_risks: warn warn warn warn -", |it| edit(&mut it.instances.proof).warnings = some()),
@@ -276,7 +287,8 @@ fn skips_need_their_sum_to_be_accepted_and_force_does_not_help() {
     let mut facts = sound(&view);
     (skip(&mut facts, "billing").expired, skip(&mut facts, "other").ahead) = (562, 30);
     let judgement = judge(facts);
-    let objections = |force, skipped| judgement.objections(Switchover, Consent { force, skipped }).count();
+    let objections =
+        |force, skipped| judgement.objections(Switchover, Consent { force, skipped, ..Consent::default() }).count();
     assert_eq!([objections(true, 0), objections(false, 591), objections(false, 592)], [2, 2, 0]);
     let Loss { not_copied, skipped, repeated, .. } = judgement.loss;
     assert_eq!([not_copied, skipped, repeated], [5, 592, 4].map(Some));
@@ -373,4 +385,37 @@ fn an_objective_is_met_only_by_known_figures_within_it() {
         assert_eq!((check.verdict, check.advice.as_deref()), (verdict, advice));
         assert!(check.message.contains(words), "{check:?}");
     }
+}
+
+#[test]
+fn a_deadline_that_covers_a_long_backlog_needs_no_force() {
+    let view = state();
+    let mut facts = sound(&view);
+    fall_behind(&mut facts);
+    let judgement = judge(facts);
+    let objections =
+        |deadline_seconds| judgement.objections(Switchover, Consent { deadline_seconds, ..Consent::default() }).count();
+    assert_eq!([None, Some(900), Some(1_100)].map(objections), [1, 1, 0]);
+}
+
+#[test]
+fn the_advice_for_a_missing_topic_keeps_earlier_exclusions() {
+    let mut view = state();
+    link(&mut view).spec.topics.exclude = vec!["test*".parse().unwrap()];
+    let mut facts = sound(&view);
+    (facts.node.streams[0].condition.state, facts.node.topics.gone) =
+        (RunState::Blocked, ["refunds".to_owned()].into());
+    let advice = check(facts, "copying").unwrap().advice.unwrap();
+    assert!(advice.ends_with("causeway link update dr --exclude 'test*' --exclude 'refunds'"), "{advice}");
+}
+
+#[test]
+fn the_advice_names_the_queues_whose_broker_lacks_the_topic() {
+    let view = state();
+    let mut facts = sound(&view);
+    let stream = &mut facts.node.streams[0];
+    stream.condition.state = RunState::Blocked;
+    stream.partitions[0].figures.as_mut().unwrap().condition.code = Some(ErrorCode::TopicMissing);
+    let advice = check(facts, "copying").unwrap().advice.unwrap();
+    assert!(advice.ends_with("causeway stream retire-queues dr.refunds --queue broker-a/0"), "{advice}");
 }

@@ -1,8 +1,10 @@
 //! The sentence and the advice of each finding. `node/texts/zh/dr.json` has their Chinese.
 
 use causeway_api::clients::ClientKind;
+use causeway_core::error_code::ErrorCode;
 use causeway_core::format::seconds;
 use causeway_core::name::Name;
+use causeway_replication::topic_name::is_ordinary;
 
 use super::cluster::by_hand;
 use super::{Counts, Finding, Goal, Private, Question, Streams};
@@ -86,12 +88,14 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             "the topics of stream {} differed too much for an exact comparison, so some messages may be stored twice",
             streams.named()
         ),
+        CopiesUnknown(at, failure) => format!("whether {at} has lost messages is not known: {failure}"),
 
         StandbyAway(failure) => format!("{to} does not answer: {failure}"),
         StandbyBrokersAway(away) => format!("no answer from {} of {to}", joined(away)),
         StandbyUnusable(problems) | StandbyImpaired(problems) => {
             format!("{to} could not take over: {}", listed(problems.clone()))
         }
+        StandbyLacksTopics(topics) => format!("topics are missing at the brokers of {to}: {}", named(topics)),
         StandbyUnknown(failure) => format!("whether applications could work at {to} is not known: {failure}"),
         StandbyOpen(topics) => {
             format!("producers can write to {} at {to}: {}", counted(topics.len(), "topic"), named(topics))
@@ -107,6 +111,9 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         SettingsDiffer(differences) => {
             listed(differences.iter().map(|Difference { setting, at_primary, at_standby, why, .. }| {
+                if setting.name == "exists" && at_primary == "true" {
+                    return format!("{} is missing at brokers of {to}: {why}", setting.of);
+                }
                 let what =
                     if setting.of == "*" { setting.name.clone() } else { format!("{}/{}", setting.of, setting.name) };
                 format!("{what} is {at_standby} at {to} and {at_primary} at {from}: {why}")
@@ -117,7 +124,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         PasswordsUnknown(at) => format!("the passwords of users were not compared, because {at} has no TLS"),
 
         SkipsExpired(counts) => by_group(counts, |group, count| {
-            format!("group {group} would skip {count} that retention has deleted at {to}")
+            format!("group {group} would skip {count} that {to} has lost to retention or with a removed queue")
         }),
         SkipsNeverCopied(counts) => by_group(counts, |group, count| {
             format!("group {group} would skip {count} from before the start of the link, or left out after a fault")
@@ -228,7 +235,8 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             format!("causeway link show {name}")
         }
         TopicsStopped(streams) | TopicsInterrupted(streams) => {
-            format!("causeway stream show {}", streams.names.first()?)
+            let show = format!("causeway stream show {}", streams.names.first()?);
+            listed([show].into_iter().chain(exclude_missing(facts).or_else(|| retire_missing(streams, facts))))
         }
         QueuesEnded(_) => {
             format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
@@ -244,10 +252,15 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
                 .to_owned()
         }
         StandbyLostMessages(_) | CopiesMissing(_) | SkipsExpired(_) => format!("causeway link refill {name}"),
-        PrimaryLostMessages(_) => format!(
-            "if its disks were replaced, move to {to}, which then fills it again: causeway link failover {name} --to \
-             {to} --force"
-        ),
+        PrimaryLostMessages(_) => {
+            let fail_over = format!(
+                "if its disks were replaced, move to {to}, which then fills it again: causeway link failover {name} \
+                 --to {to} --force"
+            );
+            listed([fail_over].into_iter().chain(exclude_missing(facts)))
+        }
+        StandbyLacksTopics(_) => format!("unless they are copied again within a minute: causeway link refill {name}"),
+        CopiesUnknown(at, _) => format!("causeway instance test {at}"),
         CopiesDiffer(streams) => format!("causeway stream verify {}", streams.names.first()?),
         ComparisonInexact(_) => format!("once consumers are past them: causeway link refill {name}"),
         StandbyOpen(_) => format!(
@@ -299,6 +312,28 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         | DelayedUndeliverable(..)
         | DelayedUnknown(_) => return None,
     })
+}
+
+/// The command that leaves out the topics that are gone. It has to repeat earlier exclusions.
+fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<String> {
+    let topics = facts.outgoing().filter_map(|stream| Some(&stream.committed.link.as_ref()?.topic));
+    let is_missing = |topic: &&String| node.topics.gone.contains(*topic) && is_ordinary(topic);
+    let missing = Vec::from_iter(topics.filter(is_missing).take(MOST_DETAILS));
+    missing.first()?;
+    let patterns = link.spec.topics.exclude.iter().map(ToString::to_string).chain(missing.into_iter().cloned());
+    let flags = Vec::from_iter(patterns.map(|pattern| format!("--exclude '{pattern}'"))).join(" ");
+    Some(format!("if you deleted these topics: causeway link update {} {flags}", link.spec.name))
+}
+
+/// The command that gives up the first stream's queues at brokers without its topic. Name servers can keep their route.
+fn retire_missing(streams: &Streams, facts: &Facts<'_>) -> Option<String> {
+    let name = streams.names.first()?;
+    let queues = facts.outgoing().find(|stream| stream.committed.spec.name == *name)?.current();
+    let missing =
+        queues.filter(|part| part.figures.as_ref().and_then(|now| now.condition.code) == Some(ErrorCode::TopicMissing));
+    let flags = Vec::from_iter(missing.map(|part| format!("--queue {}", part.id.source))).join(" ");
+    (!flags.is_empty())
+        .then(|| format!("if you took the topic off a broker: causeway stream retire-queues {name} {flags}"))
 }
 
 /// Joins the first details, and counts the others.

@@ -81,10 +81,15 @@ impl LinkBoard {
         }
     }
 
-    /// Adds messages that expired before they were copied, and that nobody needed. Returns their total on this node.
-    pub(crate) fn count_expired(&self, link: LinkId, messages: u64) -> u64 {
+    /// Adds messages that expired before they were copied, and that nobody needed.
+    pub(crate) fn add_expired(&self, link: LinkId, messages: u64) {
         let mut all = self.expired.lock().unwrap_or_else(PoisonError::into_inner);
-        *all.entry(link).and_modify(|total| *total = total.saturating_add(messages)).or_insert(messages)
+        all.entry(link).and_modify(|total| *total = total.saturating_add(messages)).or_insert(messages);
+    }
+
+    /// Their total on this node.
+    pub(crate) fn expired(&self, link: LinkId) -> u64 {
+        self.expired.lock().unwrap_or_else(PoisonError::into_inner).get(&link).copied().unwrap_or(0)
     }
 
     /// Remarks on the groups that this node syncs.

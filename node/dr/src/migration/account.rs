@@ -19,9 +19,10 @@ use causeway_rocketmq::QueueExtent;
 use super::copies::Copied;
 use super::finish::{Facts, Options};
 use super::obstacles::dead_letter_advice;
-use super::survey::{Topic, length};
+use super::survey::Topic;
 use super::waiting::{self, remainder};
 use crate::judge::{self, Finding, Judgement, Question, Streams, text};
+use crate::offsets::skips::length;
 
 pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timestamp) -> MigrationAccount {
     let old = &options.old;
@@ -163,6 +164,9 @@ impl Facts {
                 None => add(count, None, remainder(Kind::Backlog, message, advice)),
             }
         }
+        let link = topic.queues.iter().flat_map(|extent| self.copies_of(extent)).find_map(|one| one.to_refill.as_ref());
+        let refill = link.map(|link| format!("retention has deleted copies: causeway link refill {link}"));
+        let advice = refill.as_deref().unwrap_or(advice);
         for (group, known) in groups {
             let count = self.only_here(topic, |extent| known.unconsumed(extent));
             let messages = counted(count, "message");

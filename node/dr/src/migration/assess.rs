@@ -13,9 +13,10 @@ use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::{Client, Error, ListedAccounts};
 
 use super::progress::Progress;
-use super::survey::{Group, Reader, Survey, Topic, is_plain, length};
+use super::survey::{Group, Reader, Survey, Topic, is_plain};
 use super::{obstacles, waves};
 use crate::context::Context;
+use crate::offsets::skips::length;
 use crate::settings::clear_text::is_exposed;
 
 const HOUR_MS: i64 = 3_600_000;

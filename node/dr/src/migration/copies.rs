@@ -23,9 +23,9 @@ use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::group_names::is_kept;
 use tokio::time::{Instant, sleep};
 
-use super::survey::{Reader, Survey, length};
+use super::survey::{Reader, Survey};
 use crate::context::Context;
-use crate::offsets::skips::left_out;
+use crate::offsets::skips::{left_out, length};
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -39,6 +39,8 @@ pub(super) struct Copied {
     /// Those of them that it has not copied.
     pub parked: BTreeSet<i64>,
     pub has_rules: bool,
+    /// Its link, if the target has deleted copies.
+    pub to_refill: Option<Name>,
     /// Groups with an offset in the target queue, and the source offset that it stands for. That is 0 if the group has
     /// no backlog, or if a link has moved it: its offsets were judged then.
     pub groups: BTreeMap<String, i64>,
@@ -138,6 +140,7 @@ pub(super) async fn read(context: &Context, reader: &Reader<'_>, old: &mut Surve
             offsets: start..0,
             parked: left_out(partition),
             has_rules: *stream.spec.rules != Rules::default(),
+            to_refill: None,
             groups: BTreeMap::new(),
         };
         let failure = match targets.get(&lane.instance) {
@@ -183,7 +186,10 @@ impl Copied {
             self.offsets.end = checkpoint.source_next;
         }
         if extent.offsets.start > 0 {
-            self.offsets.start = self.offsets.start.max(expired_copies(cluster, id, partition, &copies).await?.end);
+            let expired = expired_copies(cluster, id, partition, &copies).await?;
+            self.offsets.start = self.offsets.start.max(expired.end);
+            let link = view.link_of_stream(stream).filter(|link| !expired.is_empty() && link.is_closed(&self.instance));
+            self.to_refill = link.map(|link| link.spec.name.clone());
         }
         let moved = view.link_of_stream(stream).filter(|link| !link.is_closed(&self.instance));
         let mut map = OffsetMap::new(cluster, id, partition);

@@ -19,6 +19,7 @@ use causeway_runtime::group_names::is_reserved;
 use super::progress::Progress;
 use crate::context::Context;
 use crate::offsets::groups::lists_all_groups;
+use crate::offsets::skips::length;
 use crate::settings::brokers;
 use crate::text::named;
 use crate::topics::is_of_brokers;
@@ -86,10 +87,6 @@ pub(super) struct Group {
     pub filters_by_sql: bool,
     /// True if the brokers have only its offsets.
     pub is_unlisted: bool,
-}
-
-pub(super) fn length(offsets: &Range<i64>) -> u64 {
-    u64::try_from(offsets.end.saturating_sub(offsets.start)).unwrap_or(0)
 }
 
 /// False for the topics of retries and dead letters.

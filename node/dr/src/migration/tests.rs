@@ -150,7 +150,15 @@ fn nothing_is_called_unused_or_finished_while_a_broker_is_away() {
 fn a_backlog_remains_unless_it_is_copied_and_its_group_is_there() {
     let judged_at = |offsets: Range<i64>, parked: &[i64], group: &str, next| {
         let (parked, groups) = (parked.iter().copied().collect(), [(group.to_owned(), next)].into());
-        let copied = Copied { instance: name("new"), topic: "t".to_owned(), offsets, parked, has_rules: false, groups };
+        let copied = Copied {
+            instance: name("new"),
+            topic: "t".to_owned(),
+            offsets,
+            parked,
+            has_rules: false,
+            to_refill: None,
+            groups,
+        };
         let copies = [(queue("t"), [(StreamId(1), copied)].into())].into();
         let facts = finish::Facts { old: survey(&[("t", 50)], &[("g", "t", 20)]), copies, ..finish::Facts::default() };
         let found = account(&with_a_link(), &finish::Options::new(name("old"), Vec::new()), &facts, NOW);

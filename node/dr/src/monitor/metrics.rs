@@ -53,7 +53,7 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>) {
     // A spare has no RPO and no standby to alert on.
     let active = || view.links.iter().filter(|(_, link)| !link.extensions.is_spare);
     for (name, link) in active() {
-        page.count(&names::LINK_EXPIRED, &[("link", name.as_str())], links.count_expired(link.id, 0));
+        page.count(&names::LINK_EXPIRED, &[("link", name.as_str())], links.expired(link.id));
         page.count(&names::LINK_REPORTING, &[("link", name.as_str())], u64::from(is_reporting));
     }
     if !is_reporting || view.links.is_empty() {

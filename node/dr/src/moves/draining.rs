@@ -176,7 +176,11 @@ fn expect_drained(
             return Err(format!("producers may send by the routes that they know for {} s", time_limit.as_secs()));
         }
         if arrivals.since.elapsed() < QUIET && looked < time_limit.saturating_mul(2).saturating_add(QUIET) {
-            return Err(format!("messages still arrive at {from}"));
+            return Err(if arrivals.since == arrivals.began {
+                format!("{from} has to be quiet for {} s", QUIET.as_secs())
+            } else {
+                format!("messages still arrive at {from}")
+            });
         }
         arrivals.is_over = true;
     }

@@ -30,12 +30,13 @@ const TRANSIENT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Refusals that are errors also in a dry run. Scripts rely on these exit codes; other refusals lead its plan.
-const DRY_RUN_ERRORS: [Kind; 6] = [
+const DRY_RUN_ERRORS: [Kind; 7] = [
     Kind::PrimaryAway,
     Kind::StandbyAway,
     Kind::StandbyBrokersAway,
     Kind::StandbyUnusable,
     Kind::StandbyImpaired,
+    Kind::StandbyLacksTopics,
     Kind::StandbyUnknown,
 ];
 
@@ -119,7 +120,8 @@ impl<'a> Move<'a> {
             }
             _ => ErrorCode::CannotSwitch,
         };
-        Err(RequestError::new(code, refusal(&self.findings(), self.judgement.known_skips())))
+        let why = refusal(&self.findings(), self.judgement.known_skips());
+        Err(RequestError::new(code, if is_dry_run { format!("it would be refused now: {why}") } else { why }))
     }
 
     /// The findings that the operator has overridden for a switchover; none if it needs no consent.
@@ -137,7 +139,12 @@ impl<'a> Move<'a> {
         let judgement = &self.judgement;
         let has_any = |kinds: &[Kind]| kinds.iter().any(|kind| judgement.has(*kind));
         // These messages can be of any age.
-        let has_gaps = has_any(&[Kind::CopiesMissing, Kind::StandbyLostMessages, Kind::CopiesFromStandby]);
+        let has_gaps = has_any(&[
+            Kind::CopiesMissing,
+            Kind::StandbyLostMessages,
+            Kind::StandbyLacksTopics,
+            Kind::CopiesFromStandby,
+        ]);
         if has_gaps || judgement.has(Kind::QueuesEnded) || judgement.known_skips() > 0 {
             return None;
         }

@@ -48,6 +48,8 @@ pub struct Proof {
     pub resharded: BTreeSet<String>,
     /// Reasons why producers or consumers would fail.
     pub problems: Vec<String>,
+    /// Topics that a broker lacks. They are one of the problems.
+    pub missing: Vec<String>,
     /// Risks, and parts of the proof that could not be made.
     pub warnings: Vec<String>,
     /// Estimated time to open all topics.

@@ -31,7 +31,7 @@ use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 
 pub(crate) use self::backlog::discount_backlogs;
-use self::deleted::DeletedGroups;
+pub(super) use self::deleted::DeletedGroups;
 pub(crate) use self::deleted::lists_all_groups;
 use self::due::DueGroups;
 pub(crate) use self::expired::count_expired;
@@ -93,7 +93,9 @@ impl TargetOffsets {
     #[must_use]
     pub fn given(&self, is_both_ways: bool) -> Option<i64> {
         if is_both_ways {
-            return (!self.passed.is_empty()).then(|| self.wanted.min(self.passed.end));
+            // A group that has consumed none of them belongs before the first.
+            return (self.passed != (0..0) || self.is_passed_exact)
+                .then(|| self.wanted.min(self.passed.end.max(self.passed.start)));
         }
         Some(self.clear)
     }
@@ -286,10 +288,20 @@ pub(super) async fn look_again(
     let is_selected = |full: &String| names.own(full).is_some_and(|group| scope.selects(&group));
     let moved =
         std::mem::take(&mut source.moved).into_iter().filter(|full| at_source.contains(full) && is_selected(full));
-    if deleted.is_due(moved, std::mem::take(&mut target.has_removed) || only.is_none()) && missing_sources.is_empty() {
-        let [compared, _] = &due.queues;
-        let groups = source.groups.iter().filter(|(_, at)| at.keys().any(|place| compared.contains(&place.digest())));
-        deleted.read(ends, groups.map(|(full, _)| full.clone()).filter(is_selected).collect()).await;
+    let [compared, _] = &due.queues;
+    let takes_part = |full: &String| {
+        let has_queue = |at: &Offsets| at.keys().any(|place| compared.contains(&place.digest()));
+        is_selected(full) && source.groups.get(full).is_some_and(has_queue)
+    };
+    // Queues join the comparison one by one, and bring their groups.
+    let is_new = |full: &String| deleted.has_missed(full) && takes_part(full);
+    let has_new = match &only {
+        Some(only) => only.iter().any(|group| is_new(&names.full(group))),
+        None => source.groups.keys().any(is_new),
+    };
+    let is_due = deleted.is_due(moved, std::mem::take(&mut target.has_removed) || only.is_none());
+    if (is_due || has_new) && missing_sources.is_empty() {
+        deleted.read(ends, source.groups.keys().filter(|full| takes_part(full)).cloned().collect()).await;
     }
     let deleted = BTreeSet::from_iter(deleted.names.iter().filter_map(|full| names.own(full)));
     let mut selected: BTreeMap<String, &Offsets> = match &only {
@@ -399,12 +411,14 @@ fn stand(
     let found = present.and_then(|present| present.get(place)).copied();
     // A group that has passed the copies of a retired queue has nothing to go back for.
     let wanted = found.filter(|_| is_through).map_or(wanted, |found| wanted.max(found.min(retired.end)));
+    // A queue with only such copies keeps the group before those that it has not consumed.
+    let waiting = found.filter(|_| consumed.is_empty()).map_or(0, |found| (wanted.min(retired.end) - found).max(0));
     look.standings.push(TargetOffsets {
         place: place.clone(),
         found,
         wanted,
         committed: wanted,
-        reached: furthest.unwrap_or(wanted).max(wanted),
+        reached: furthest.unwrap_or(wanted).max(wanted) - waiting,
         clear,
         consumed: consumed.iter().map(|(part, offset)| (part.id.clone(), *offset)).collect(),
         retired: retired.partitions.clone(),

@@ -7,7 +7,7 @@ use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::group_names::is_of_application;
 
-use crate::offsets::groups::{Ends, TopicQueue, lists_all_groups, offsets};
+use crate::offsets::groups::{DeletedGroups, Ends, TopicQueue, offsets};
 use crate::offsets::stream_groups::StreamGroups;
 
 /// Committed offsets by queue and group. Names of groups have no namespace.
@@ -26,12 +26,8 @@ pub(crate) async fn needs(
     if let Some((_, failure)) = missing.pop_first() {
         return Err(failure);
     }
-    let listed = futures::future::try_join_all(ends.source_brokers.iter().map(|broker| ends.source.groups(broker)));
-    if let Ok(listed) = listed.await
-        && listed.iter().all(lists_all_groups)
-    {
-        groups.retain(|full, _| listed.iter().any(|existing| existing.contains_key(full)));
-    }
+    let deleted = DeletedGroups::among(ends, groups.keys().cloned().collect()).await;
+    groups.retain(|full, _| !deleted.names.contains(full));
     let of_streams = StreamGroups::default().left_out(ends, view, link, at).await;
     let mut needs = Needs::new();
     for (group, offsets) in ends.source_names.of_groups(groups) {

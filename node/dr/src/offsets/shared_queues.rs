@@ -54,12 +54,29 @@ impl SharedQueues {
     /// Retired partitions of a queue whose copies the group had all consumed, with its last source offsets.
     pub(super) fn retired(&self, view: &State, group: &str, offsets: &TargetOffsets) -> Vec<(OffsetMap, i64)> {
         let consumed = |id: &PartitionId| {
-            let (incarnation, offset) = *self.consumed.get(&(group.to_owned(), id.clone()))?;
-            let partition = view.partitions.get(id).filter(|partition| partition.source_incarnation == incarnation)?;
-            let is_through = partition.checkpoint.as_ref()?.last_copy?.source_offset < offset;
-            is_through.then(|| (OffsetMap::new(view.cluster.unwrap_or_default(), id, partition), offset))
+            let partition = view.partitions.get(id)?;
+            let offset = self.last_offset(group, id, partition)?;
+            Some((OffsetMap::new(view.cluster.unwrap_or_default(), id, partition), offset))
         };
         offsets.retired.iter().filter_map(consumed).collect()
+    }
+
+    /// The other retired partitions with copies ahead of the group. Only the target still has their messages.
+    pub(super) fn unconsumed(&self, view: &State, group: &str, offsets: &TargetOffsets) -> Vec<OffsetMap> {
+        let unconsumed = |id: &PartitionId| {
+            let partition = view.partitions.get(id).filter(|partition| !partition.queue.is_replaced())?;
+            let is_ahead = offsets.found? <= partition.checkpoint.as_ref()?.last_copy?.target_offset;
+            (is_ahead && self.last_offset(group, id, partition).is_none())
+                .then(|| OffsetMap::new(view.cluster.unwrap_or_default(), id, partition))
+        };
+        offsets.retired.iter().filter_map(unconsumed).collect()
+    }
+
+    /// None unless the group had consumed all copied messages of the partition.
+    fn last_offset(&self, group: &str, id: &PartitionId, partition: &Partition) -> Option<i64> {
+        let (incarnation, offset) = *self.consumed.get(&(group.to_owned(), id.clone()))?;
+        let is_through = partition.checkpoint.as_ref()?.last_copy?.source_offset < offset;
+        (is_through && partition.source_incarnation == incarnation).then_some(offset)
     }
 
     /// See [`SharedQueue::skip`].
@@ -135,7 +152,11 @@ mod tests {
                 let look = GroupLook { standings: vec![offsets], ..GroupLook::default() };
                 queues.note(&view, &Comparison { groups: [(place, look)].into(), ..Comparison::default() });
             }
-            ["billing", "shipping"].map(|group| queues.retired(&view, group, &after).len())
+            ["billing", "shipping"].map(|group| {
+                let passed = queues.retired(&view, group, &after).len();
+                assert_eq!(queues.unconsumed(&view, group, &after).len(), 1 - passed);
+                passed
+            })
         };
         assert_eq!([passed(10), passed(9)], [[1, 0], [0, 0]]);
     }

@@ -8,7 +8,9 @@ use causeway_core::ids::Incarnation;
 use causeway_core::link::{GroupTopic, Link};
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
+use causeway_core::stream::Stream;
 use causeway_core::topic::StartPosition;
+use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::Client;
 use causeway_runtime::application_groups::open_at;
@@ -16,12 +18,12 @@ use causeway_runtime::group_names::is_of_application;
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::links::CONCURRENCY;
-use crate::offsets::groups::{Comparison, Ends, GroupLook, Offsets, TargetOffsets, TopicQueue, offsets};
+use crate::offsets::groups::{Comparison, DeletedGroups, Ends, GroupLook, Offsets, TargetOffsets, TopicQueue, offsets};
 
 /// Messages that one group would skip, by cause. Upper bounds where a topic is filtered or queues are shared.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Skips {
-    /// Retention has deleted them at the standby.
+    /// The standby has lost them to retention, or with a queue.
     pub expired: u64,
     /// They are before the start of the link, parked, or were skipped after a fault.
     pub never_copied: u64,
@@ -82,10 +84,24 @@ enum Cause {
 }
 
 impl Counter<'_> {
-    /// Leaves out excluded and deleted topics, which no move touches.
+    /// Leaves out excluded and deleted topics, which no move touches, and those that cannot be counted yet.
+    fn streams(&self) -> impl Iterator<Item = &Stream> {
+        self.view.selected_streams_from(self.link, &self.link.primary).filter(|stream| !self.is_filling(stream))
+    }
+
+    /// True until the checkpoints of a compared topic say where its missing messages are.
+    fn is_filling(&self, stream: &Stream) -> bool {
+        stream.comparing_since().is_some() || self.view.partitions_of(stream.id).any(|(_, part)| part.lacking() > 0)
+    }
+
+    /// False while some topics cannot be counted.
+    pub(crate) fn has_all_topics(&self) -> bool {
+        let mut streams = self.view.selected_streams_from(self.link, &self.link.primary);
+        !self.view.is_comparing(self.link) && !streams.any(|stream| self.is_filling(stream))
+    }
+
     pub(crate) fn looks(&self) -> impl Iterator<Item = (&GroupTopic, &GroupLook)> {
-        let moved = self.view.selected_streams_from(self.link, &self.link.primary);
-        let moved = BTreeSet::from_iter(moved.filter_map(|stream| Some(&stream.link.as_ref()?.topic)));
+        let moved = BTreeSet::from_iter(self.streams().filter_map(|stream| Some(&stream.link.as_ref()?.topic)));
         self.comparison.groups.iter().filter(move |(place, _)| moved.contains(&place.topic))
     }
 
@@ -150,8 +166,8 @@ impl Counter<'_> {
     fn gaps(&self) -> Vec<Gap<'_>> {
         let (view, link) = (self.view, self.link);
         let mut queues = BTreeMap::new();
-        for stream in view.selected_streams_from(link, &link.primary) {
-            for (id, partition) in view.partitions_of(stream.id).filter(|(_, part)| !part.queue.phase.is_over()) {
+        for stream in self.streams() {
+            for (id, partition) in open_partitions(view, stream) {
                 let (source, target) = (stream.spec.source.topic.clone(), stream.spec.target.topic.clone());
                 let target = TopicQueue { topic: target, queue: partition.target.clone() };
                 queues
@@ -191,7 +207,10 @@ impl Counter<'_> {
         if !gaps.is_empty()
             && let (open, None) = open_at(source, source_brokers).await
         {
-            gaps.retain(|gap| open.contains(&source_names.full(&gap.group)));
+            let others = &BTreeSet::from_iter(gaps.iter().map(|gap| source_names.full(&gap.group))) - &open;
+            let DeletedGroups { names: deleted, listed, .. } = DeletedGroups::among(self.ends, others).await;
+            let unused = &deleted | &(&listed - &open);
+            gaps.retain(|gap| !unused.contains(&source_names.full(&gap.group)));
         }
         let key = |gap: &Gap<'a>| (gap.source, if let Cause::Before(time) = gap.cause { Some(time) } else { None });
         let asked = futures::stream::iter(BTreeSet::from_iter(gaps.iter().map(key))).map(|(at, time)| async move {
@@ -234,7 +253,7 @@ pub(crate) fn left_out(partition: &Partition) -> BTreeSet<i64> {
     skipped.chain(partition.parked.iter().map(|parked| parked.offset)).collect()
 }
 
-fn length(offsets: &Range<i64>) -> u64 {
+pub(crate) fn length(offsets: &Range<i64>) -> u64 {
     u64::try_from(offsets.end.saturating_sub(offsets.start)).unwrap_or(0)
 }
 

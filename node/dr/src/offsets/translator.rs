@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use causeway_core::ids::ClusterId;
 use causeway_core::partition::{Partition, PartitionId};
+use causeway_replication::ports::Queue as _;
 use causeway_replication::recover::offset_map::OffsetMap;
 use causeway_replication::rocketmq::TargetQueue;
 use futures::StreamExt as _;
@@ -12,13 +13,16 @@ use futures::StreamExt as _;
 /// Number of partitions translated concurrently.
 const CONCURRENCY: usize = 32;
 
+/// Stands for the first offset that the queue of copies still has. It is answered beside uncertain results.
+pub(super) const OLDEST: i64 = i64::MIN;
+
 /// Direction of a translation.
 pub(super) enum Wanted {
     /// From a source offset to the target offset of the first copy at or after it.
     Place,
     /// From a source offset to the target offset after the last copy before it.
     EndOfCopies,
-    /// From a consumed offset among the copies to the consumed offset among the originals.
+    /// From a consumed offset among the copies to the consumed offset among the originals; none if uncertain.
     Passed,
 }
 
@@ -86,9 +90,18 @@ impl Question<'_> {
             let answer = match self.wanted {
                 Wanted::Place => places.of(&self.copies, checkpoint, offset).await,
                 Wanted::EndOfCopies => places.end_of_copies_before(&self.copies, checkpoint, offset).await,
-                Wanted::Passed => places.passed(&self.copies, checkpoint, offset).await.map(Some),
+                Wanted::Passed => {
+                    let passed = places.passed(&self.copies, checkpoint, offset).await;
+                    passed.map(|end| {
+                        (end > 0 || checkpoint.last_copy.is_none() || places.has_found_next(offset)).then_some(end)
+                    })
+                }
             };
             answers.insert(offset, answer.map_err(|failure| failure.why));
+        }
+        if matches!(self.wanted, Wanted::Passed) && answers.values().any(|answer| *answer == Ok(None)) {
+            let oldest = async { places.passed(&self.copies, checkpoint, self.copies.minimum().await?).await };
+            answers.insert(OLDEST, oldest.await.map(Some).map_err(|failure| failure.why));
         }
         answers
     }

@@ -13,7 +13,7 @@ use causeway_core::stream::Stream;
 use causeway_runtime::queue_life::can_be_consumed;
 
 use crate::offsets::groups::{Offsets, TopicQueue};
-use crate::offsets::translator::Found;
+use crate::offsets::translator::{Found, OLDEST};
 
 /// Start of the passed messages in a queue that was compared: its spans hold a group back where that is needed. The
 /// range is never empty, so the group gets its first offset also in an empty queue.
@@ -55,17 +55,30 @@ pub(super) fn ways_back<'a>(
 impl WayBack<'_> {
     /// Originals that a group has consumed. `None` if it has not started with their copies. Messages from before
     /// copying started have no copy, so the range starts after them and the group has to consume them at the target.
-    pub(super) fn passed(&self, found: &Found, consumed: &Offsets) -> Option<Result<Range<i64>, String>> {
-        let end = found.get(self.id)?.get(consumed.get(&self.copies)?)?.clone().transpose()?;
+    ///
+    /// Retention may have deleted the copies that would place the group. It then keeps the offset that is `present` at
+    /// the target, but passes no original whose copy still exists.
+    pub(super) fn passed(
+        &self,
+        found: &Found,
+        consumed: &Offsets,
+        present: Option<i64>,
+    ) -> Option<Result<Range<i64>, String>> {
+        let answers = found.get(self.id)?;
+        let end = match answers.get(consumed.get(&self.copies)?)?.clone().transpose() {
+            Some(end) => end,
+            None => answers.get(&OLDEST)?.clone().map(|oldest| oldest.min(present).unwrap_or(0)),
+        };
         let first =
             self.partition.overlap().map(|_| BEFORE_ALL).or(self.partition.activations.first().map(|first| first.from));
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
 
-    /// True if a group has consumed no original after those that it has passed. An end of 0 can mean that nothing is
-    /// certain, and messages that both instances had are consumed without copies.
+    /// True if a group has consumed no original after those that it has passed. After a rewind, an end of 0 means that
+    /// nothing is certain. Messages that both instances had are consumed without copies.
     pub(super) fn is_exact(&self, passed: &Range<i64>, consumed: &Offsets) -> bool {
-        (passed.end > 0 || consumed.get(&self.copies) == Some(&0))
+        consumed.get(&self.copies).is_some_and(|offset| passed.end > 0 || *offset == 0 || self.partition.rewinds == 0)
+            && self.partition.checkpoint.is_some()
             && self.partition.overlap().is_none_or(|overlap| overlap.compared.end <= passed.end)
     }
 }

@@ -7,7 +7,7 @@ use causeway_core::command::Command;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
-use causeway_core::site::{MoveAction, MoveState, Site};
+use causeway_core::site::{MoveAction, MoveState, Side, Site};
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
@@ -127,7 +127,11 @@ pub async fn preview(
     let (view, is_switchover) = (asker.view, plan.kind == OperationKind::Switchover);
     let included = links_of(view, site).filter(|(_, link)| !plan.skip.contains(&link.spec.name));
     let moves = Vec::from_iter(included.map(|(_, link)| (link, site.spec.instance(link, plan.to))));
-    let consent = Consent { force: plan.force, skipped: plan.accept_skipped.unwrap_or(0) };
+    let consent = Consent {
+        force: plan.force,
+        skipped: plan.accept_skipped.unwrap_or(0),
+        deadline_seconds: plan.deadline_seconds,
+    };
     let plans = LinkPlans::of(context, asker, plan.kind, consent, &moves).await;
     if chooses_wait && is_switchover && plans.reason_to_wait.is_none() {
         plan.route_seconds = 0;
@@ -146,7 +150,13 @@ pub async fn preview(
     warnings.extend(plans.blocked().filter(|_| is_switchover || !moves_any));
     warnings.extend(plans.alive.iter().cloned());
     if warnings.is_empty() && !moves_any {
-        warnings.push(format!("no link of site {} has to move", plan.site));
+        let (name, is_away) = (&plan.site, links.iter().any(|link| link.state == MoveState::AlreadyThere));
+        warnings.push(match (plan.to, plan.kind) {
+            (Side::Away, OperationKind::Failover) if is_away => {
+                format!("site {name} is away already; the way back is causeway site failover {name} --to-home")
+            }
+            _ => format!("no link of site {name} has to move"),
+        });
     }
     let mut effects = Vec::new();
     if moves_any {

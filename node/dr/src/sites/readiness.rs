@@ -12,6 +12,8 @@ use tokio::time::sleep;
 
 use super::links_of;
 use crate::context::{Asker, Context};
+use crate::judge::judge;
+use crate::observe::{Facts, Liveness};
 use crate::readiness;
 
 /// Number of links that are checked at the same time. All of them share one probe permit.
@@ -22,8 +24,10 @@ const TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Checks the links.
 pub async fn assess(context: &Context, asker: Asker<'_>, site: &Site) -> SiteReadiness {
-    let links = futures::stream::iter(links_of(asker.view, site));
-    let checks = links.map(|(_, link)| readiness::assess(context, asker, link));
+    let links = Vec::from_iter(links_of(asker.view, site).map(|(_, link)| link));
+    let liveness = &Liveness::of(context, asker.whole, &links).await;
+    let checks = futures::stream::iter(links)
+        .map(|link| async move { readiness::shown(&judge(Facts::with(context, asker, link, liveness, None).await)) });
     let checked = checks.buffer_unordered(CONCURRENCY).take_until(sleep(TIMEOUT));
     summed(&site.spec, checked.map(|link| (link.link.clone(), link)).collect().await)
 }

@@ -114,7 +114,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         let command = Command::DecideFault { partition: (*id).clone(), raised: (*raised).clone(), resolution };
         if let Ok(Outcome::NewEpoch(_)) = self.proposer.propose(command).await {
             let messages = if let Fault::SourceExpired { from, to } = raised.fault { to.abs_diff(from) } else { 0 };
-            self.board.count_expired(link.id, messages);
+            self.board.add_expired(link.id, messages);
             tracing::warn!(
                 stream = %stream.spec.name, queue = %id.source, fault = %raised.fault, ?resolution, messages,
                 "retention has removed no message that a consumer group needs, so copying continues"

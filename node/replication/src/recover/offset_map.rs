@@ -301,6 +301,11 @@ impl OffsetMap {
         Ok(found)
     }
 
+    /// True if [`Self::passed`] has found the next copy after this target offset, so that even a result of 0 is exact.
+    pub fn has_found_next(&self, consumed: i64) -> bool {
+        self.passed.contains_key(&consumed)
+    }
+
     /// Like [`Self::passed`], and also past the messages before the next copy, which were left out.
     ///
     /// # Errors
@@ -312,8 +317,7 @@ impl OffsetMap {
         consumed: i64,
     ) -> Result<i64, RequestError> {
         let passed = self.passed(queue, checkpoint, consumed).await?;
-        // Only the result of a search is cached.
-        let Some(last) = checkpoint.last_copy.filter(|_| self.passed.contains_key(&consumed)) else {
+        let Some(last) = checkpoint.last_copy.filter(|_| self.has_found_next(consumed)) else {
             return Ok(passed);
         };
         Ok(self.first_from(queue, last, consumed).await?.map_or(passed, |copy| copy.place.source_offset))

@@ -24,8 +24,13 @@ struct Scene {
 impl Scene {
     /// Two brokers at each side, with one queue of each topic.
     fn linked() -> Self {
-        let clusters = [(SIDES[0], Version::V4_9_7), (SIDES[1], Version::V5_5_0)].map(|(name, version)| {
-            Cluster::start(ClusterSettings { name: name.to_owned(), brokers: 2, ..ClusterSettings::new(version) })
+        Self::with_source_brokers(2)
+    }
+
+    fn with_source_brokers(count: usize) -> Self {
+        let sides = [(SIDES[0], Version::V4_9_7, count), (SIDES[1], Version::V5_5_0, 2)];
+        let clusters = sides.map(|(name, version, brokers)| {
+            Cluster::start(ClusterSettings { name: name.to_owned(), brokers, ..ClusterSettings::new(version) })
         });
         let folder = tempfile::tempdir().unwrap();
         let node = Node::start(folder.path(), &NodeSettings::default().key("schedule.discovery_interval_ms", 1_000));
@@ -33,7 +38,7 @@ impl Scene {
         ["orders", "test"].iter().for_each(|topic| clusters[0].admin().create_topic(topic, 1));
         let mut scene = Self { node, clusters, primary: 0, sent: 0, consumed: Vec::new(), _folder: folder };
         scene.run("link create dr --from source --to target");
-        scene.work(2);
+        scene.work(count);
         scene.clusters[0].admin().delete_topic("test");
         scene.node.wait_condition("dr.test", "paused", None);
         scene
@@ -49,17 +54,25 @@ impl Scene {
             link["state"] == "running" && link["figures"]["lag_messages"] == 0 && link["operation"].is_null()
         });
         let is_ready = |found: &Value| {
-            ["copying", "topics", "standby"].iter().all(|subject| check(found, subject)["verdict"] != "not_ready")
+            ["copying", "topics", "copies", "standby"]
+                .iter()
+                .all(|subject| check(found, subject)["verdict"] != "not_ready")
         };
         wait(&self.node, READINESS, "a ready standby", is_ready);
     }
 
-    /// Sends to so many queues of the primary. The group there must get exactly these messages.
-    fn work(&mut self, queues: usize) {
+    /// Sends to so many queues of the primary.
+    fn send(&mut self, queues: usize) {
         let (access, new) = (self.clusters[self.primary].access(), self.sent..self.sent + 6);
         let spread = messages(new.clone()).into_iter().zip((0..queues).cycle());
         java::send(&access, "orders", &Vec::from_iter(spread.map(|(message, queue)| Outgoing { queue, ..message })));
         self.sent = new.end;
+    }
+
+    /// Sends, and expects that the group at the primary then has each message once.
+    fn work(&mut self, queues: usize) {
+        self.send(queues);
+        let access = self.clusters[self.primary].access();
         let consumed = java::consume(&access, "orders", "billing", "number", None);
         self.consumed.extend(consumed.iter().map(|message| message.value.parse::<usize>().unwrap()));
         self.consumed.sort_unstable();
@@ -142,4 +155,33 @@ fn a_broker_that_misses_an_abort_is_opened_at_its_return_and_new_brokers_join() 
         scene.work(3);
         scene.switch(2 + side);
     }
+}
+
+#[test]
+fn a_standby_gets_the_messages_again_that_were_produced_at_its_retired_broker() {
+    let mut scene = Scene::with_source_brokers(1);
+    scene.switch(1);
+    scene.clusters[1].admin().create_topic("orders", 1);
+    wait(&scene.node, LINK, "the new queue", |_| scene.node.partitions("dr.back.orders").len() == 2);
+    scene.send(2);
+    scene.run("link switchover dr --to source --route-seconds 0");
+    scene.retire(1);
+    scene.wait_ready();
+    scene.run("link switchover dr --to target --route-seconds 0");
+    scene.work(1);
+}
+
+#[test]
+fn a_group_gets_its_backlog_of_a_retired_broker_after_a_move() {
+    let mut scene = Scene::linked();
+    scene.send(2);
+    scene.node.wait_through("dr.orders", 6);
+    scene.retire(0);
+    scene.wait_ready();
+    scene.run("link switchover dr --to target --route-seconds 0");
+    scene.node.wait_through("dr.back.orders", 6);
+    // Offsets are synced twice a second.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    scene.primary = 1;
+    scene.work(2);
 }

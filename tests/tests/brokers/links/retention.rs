@@ -120,6 +120,7 @@ impl Scene {
         for (topic, numbers) in [("orders", 0..662), ("trial", 40..45), (LETTERS, 40..42)] {
             self.both(topic)[1].wait_held(numbers);
         }
+        self.both("silent")[1].wait_committed("abandoned", 0);
         self.node.wait_through("dr.trial", 45);
         self.old.admin().delete_topic("trial");
     }
@@ -141,6 +142,8 @@ impl Scene {
         });
         let refused = self.node.command(&["link", "switchover", "dr", "--to", "new", "--route-seconds", "0"]);
         assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("562"), "{refused:?}");
+        let finish = self.node.command(&["migration", "finish", "old", "--dry-run", "-o", "json"]);
+        assert!(String::from_utf8_lossy(&finish.stdout).contains("causeway link refill dr"), "{finish:?}");
 
         assert!(self.run("link refill dr").contains("out of order"));
         new.wait_held((662..1_000).chain(100..662));

@@ -157,6 +157,8 @@ fn consumers_continue_at_the_target_after_their_last_commit() {
     assert!(printed.contains("in 2 queues of target"), "{printed}");
     let again = java::consume(&fixture.target.access(), SOURCE, "billing", "number", None);
     assert_eq!(again.len(), left.len(), "a rehearsal leaves nothing behind");
+    wait(&fixture.node, GROUPS, "the second rehearsal", |found| group(found, "billing")["home"] == "target");
+    fixture.run(&["link", "follow-group", "dr", "billing"]);
 
     expect_groups_safe_from_streams(&mut fixture);
 }

@@ -65,7 +65,7 @@ frozen! {
         StreamFaulted(Name),
         NoAnswer(Name),
         Diverted(Name),
-    } later { Expired };
+    } later { Expired, FailedCheck };
     enum SiteCommand = site::SiteCommand {
         Put { spec: SiteSpec, expected: Option<u64> },
         Delete { site: Name },
@@ -77,5 +77,5 @@ frozen! {
         Skip { site: Name, version: u64, links: Vec<Name> },
         Abort { site: Name, version: u64 },
         EndWait { site: Name, version: u64, stage: u32 },
-    };
+    } later { Block };
 }

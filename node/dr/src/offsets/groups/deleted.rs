@@ -27,9 +27,11 @@ pub(crate) fn lists_all_groups(groups: &BTreeMap<String, GroupUse>) -> bool {
 
 /// All names are full ones.
 #[derive(Debug, Default)]
-pub(super) struct DeletedGroups {
-    pub(super) names: BTreeSet<String>,
-    listed: BTreeSet<String>,
+pub(in crate::offsets) struct DeletedGroups {
+    pub(in crate::offsets) names: BTreeSet<String>,
+    pub(in crate::offsets) listed: BTreeSet<String>,
+    /// Groups of the last reading; none if it failed.
+    examined: Option<BTreeSet<String>>,
     /// Not listed, but seen to commit. Brokers of 4.x take offsets under any name.
     committing: BTreeSet<String>,
     paused_until: Option<Instant>,
@@ -37,6 +39,18 @@ pub(super) struct DeletedGroups {
 }
 
 impl DeletedGroups {
+    /// Examines these groups once.
+    pub(in crate::offsets) async fn among(ends: &Ends, groups: BTreeSet<String>) -> Self {
+        let mut found = Self::default();
+        found.read(ends, groups).await;
+        found
+    }
+
+    /// True if the last reading says nothing about a group, and another one would.
+    pub(super) fn has_missed(&self, group: &str) -> bool {
+        !self.listed.contains(group) && self.examined.as_ref().is_some_and(|examined| !examined.contains(group))
+    }
+
     /// Takes the groups whose offsets have moved. Returns true if the brokers should be read now.
     pub(super) fn is_due(&mut self, moved: impl Iterator<Item = String>, is_outdated: bool) -> bool {
         self.is_outdated |= is_outdated;
@@ -50,20 +64,22 @@ impl DeletedGroups {
     /// Examines these groups. Without an answer, the last one stays.
     pub(super) async fn read(&mut self, ends: &Ends, groups: BTreeSet<String>) {
         let began = Instant::now();
-        _ = timeout(TIMEOUT, self.ask(ends, groups)).await;
+        self.examined = timeout(TIMEOUT, self.ask(ends, &groups)).await.ok().flatten().map(|()| groups);
         self.is_outdated = false;
         self.paused_until = (began.elapsed() > SLOW).then(|| Instant::now() + began.elapsed() * PAUSE_FACTOR);
     }
 
-    async fn ask(&mut self, ends: &Ends, groups: BTreeSet<String>) -> Option<()> {
-        let mut unlisted = groups.clone();
+    async fn ask(&mut self, ends: &Ends, groups: &BTreeSet<String>) -> Option<()> {
+        let (mut listed, mut is_complete) = (BTreeSet::new(), true);
         for broker in &ends.source_brokers {
-            if !unlisted.is_empty() {
-                let listed = ends.source.groups(broker).await.ok().filter(lists_all_groups)?;
-                unlisted.retain(|group| !listed.contains_key(group));
+            if !groups.is_subset(&listed) {
+                let of_broker = ends.source.groups(broker).await.ok()?;
+                is_complete &= lists_all_groups(&of_broker);
+                listed.extend(of_broker.into_keys());
             }
         }
-        self.listed = &groups - &unlisted;
+        self.listed = listed;
+        let unlisted = is_complete.then(|| groups - &self.listed)?;
         self.committing.retain(|group| unlisted.contains(group));
         self.names.retain(|group| unlisted.contains(group));
         let asked = futures::stream::iter(&(&unlisted - &self.committing) - &self.names).map(|group| async move {

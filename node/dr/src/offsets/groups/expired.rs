@@ -1,4 +1,4 @@
-//! Counts the messages that groups still need, and that retention has deleted at the target.
+//! Counts the messages that groups still need, and that the target has lost to retention or with a queue.
 //!
 //! The target held a source message as a copy, as its original, or as a twin that a comparison found. A queue is asked
 //! only if a group is before such a message, and the translation of its offset has not shown that it is still there.
@@ -36,6 +36,8 @@ struct Subject<'a> {
     /// Partitions that copy it, and those that copy into it.
     there: Vec<Part<'a>>,
     back: Vec<Part<'a>>,
+    /// Queues of the target topic that have ended or are retired.
+    gone: Vec<QueueId>,
     offsets: BTreeSet<i64>,
 }
 
@@ -117,11 +119,21 @@ fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -
     let mut subjects = BTreeMap::new();
     for stream in view.selected_streams_from(link, from) {
         let place = |queue| TopicQueue { topic: stream.spec.source.topic.clone(), queue };
+        let back = view.opposite_of(stream).into_iter().flat_map(|back| view.partitions_of(back.id));
+        let back = Vec::from_iter(back.filter(|(_, partition)| !partition.queue.is_replaced()));
+        let gone = back.iter().filter(|(_, partition)| partition.queue.phase.is_over());
+        let gone = Vec::from_iter(gone.map(|(id, partition)| partition.source(id).queue_id()));
         for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| !partition.has_unknown_lag()) {
-            let new = || Subject { stream, there: Vec::new(), back: Vec::new(), offsets: BTreeSet::new() };
+            let new = || Subject {
+                stream,
+                there: Vec::new(),
+                back: Vec::new(),
+                gone: gone.clone(),
+                offsets: BTreeSet::new(),
+            };
             subjects.entry(place(partition.source(id).queue_id())).or_insert_with(new).there.push((id, partition));
         }
-        for (id, partition) in view.opposite_of(stream).into_iter().flat_map(|back| open_partitions(view, back)) {
+        for (id, partition) in back {
             subjects.entry(place(partition.target.clone())).and_modify(|subject| subject.back.push((id, partition)));
         }
     }
@@ -156,6 +168,7 @@ impl Subject<'_> {
         let (topic, cluster) = (&self.stream.spec.target.topic, view.cluster.unwrap_or_default());
         let source = open(&ends.source, &place.topic, &place.queue);
         let mut start = None;
+        deleted.minimums.extend(self.gone.iter().map(|queue| (queue.clone(), i64::MAX)));
         for &(id, partition) in &self.there {
             let Some(checkpoint) = &partition.checkpoint else { continue };
             if checkpoint.last_copy.is_some_and(|last| slowest <= last.source_offset)

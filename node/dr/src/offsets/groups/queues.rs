@@ -1,6 +1,7 @@
 //! The queues of a link's target that take part in a comparison, and where their messages are at the source.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use causeway_core::link::GroupTopic;
@@ -120,14 +121,8 @@ impl<'a> Queues<'a> {
         let (mut looks, none_retired) = (BTreeMap::new(), Retired::default());
         for (place, parts) in self.of(consumed) {
             let back = self.ways_back.get(place);
-            let passed = back.and_then(|back| back.passed(found, consumed));
-            // A queue whose messages had expired has no copy to place a group at. It begins before the new messages.
-            let is_bare = |part: &Part<'_>| {
-                part.partition.activations.first().is_some_and(|first| first.from > 0)
-                    && part.partition.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.last_copy.is_none())
-            };
-            let begins = passed == Some(Ok(0..0)) && !parts.is_empty() && parts.iter().all(is_bare);
-            let passed = if begins { Some(Ok(BEFORE_ALL..0)) } else { passed };
+            let passed =
+                passed(parts, back, (consumed, present.and_then(|present| present.get(place)).copied()), found);
             let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, consumed)), back) {
                 (Some((first, of_parts)), _) => (first.topic, of_parts),
                 (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
@@ -150,6 +145,28 @@ impl<'a> Queues<'a> {
         }
         looks
     }
+}
+
+/// Messages produced at the target that a group has consumed. If there are none, and no copy can place the group, the
+/// range ends before the first. `present` is the group's offset in the target queue.
+fn passed(
+    parts: &[Part<'_>],
+    back: Option<&WayBack<'_>>,
+    (consumed, present): (&Offsets, Option<i64>),
+    found: &Found,
+) -> Option<Result<Range<i64>, String>> {
+    // End of the target queue, if the source's messages had expired before one was copied.
+    let bare_ends = parts.iter().map(|Part { partition, .. }| {
+        let checkpoint = partition.checkpoint.as_ref().filter(|checkpoint| checkpoint.last_copy.is_none())?;
+        (partition.activations.first()?.from > 0).then_some(checkpoint.target_next)
+    });
+    let bare_end = bare_ends.reduce(|one, other| Some(one?.max(other?))).flatten();
+    let Some(back) = back else { return (bare_end == Some(0)).then_some(Ok(BEFORE_ALL..0)) };
+    let is_at_start = bare_end.is_some() || consumed.get(&back.copies) == Some(&0);
+    Some(back.passed(found, consumed, present)?.map(|passed| {
+        let begins = passed.is_empty() && (present.is_none() || is_at_start && passed.start == 0);
+        if begins { BEFORE_ALL..passed.start } else { passed }
+    }))
 }
 
 /// Source queues with the originals or the copies of the messages in one target queue.

@@ -104,7 +104,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         known: Option<i64>,
     ) -> Result<Advance, RequestError> {
         let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
+        // The way back passes the copies of a retired queue, although the group cannot consume their originals.
+        let unconsumed =
+            if passed.is_empty() { Vec::new() } else { memory.shared.unconsumed(self.view, group, standing) };
         let known = match known {
+            Some(_) if !unconsumed.is_empty() => known,
             Some(known) if known < *wanted && passed.start <= known => Some(known.max(*clear.min(&passed.end))),
             None if !passed.is_empty() => Some(*clear.min(&passed.end)),
             known => known,
@@ -125,6 +129,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let Some(mut consumed) = memory.translator.all(consumed) else { return Ok(Advance::To(known)) };
         let retired = memory.shared.retired(self.view, group, standing);
         consumed.extend(retired.iter().map(|(partition, offset)| (partition, *offset)));
+        consumed.extend(unconsumed.iter().map(|partition| (partition, 0)));
         let known = memory.shared.skip(place, &consumed, known).min(*wanted);
         let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
         let row = only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row());

@@ -85,6 +85,9 @@ impl<'a, Q: Queue> Search<'a, Q> {
     /// First copy from a target offset on. No message before the source offset of this search may have a copy.
     pub(super) async fn first_from(mut self, from: i64) -> Result<Option<OwnCopy>, RequestError> {
         let end = self.last.target_offset.saturating_add(1);
+        if from >= end {
+            return Ok(None);
+        }
         let near = end.min(from.saturating_add(NEAR));
         if let Some(copy) = self.copies(from, near, 1).await?.first() {
             return Ok(Some(*copy));
