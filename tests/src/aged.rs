@@ -30,7 +30,7 @@ impl Numbers {
     }
 
     fn ask(&self, code: i32, mut fields: Value) -> Option<i64> {
-        (fields["topic"], fields["queueId"]) = (self.topic.into(), "0".into());
+        (fields["topic"], fields["queueId"]) = (self.topic.into(), fields["queueId"].as_str().unwrap_or("0").into());
         call(&mut raw::connect(&self.broker), code, &fields, None).ok()?["extFields"]["offset"].as_str()?.parse().ok()
     }
 
@@ -42,11 +42,16 @@ impl Numbers {
 
     /// Creates a group, and sets its offset.
     pub fn commit(&self, group: &str, offset: i64) {
+        self.commit_in(0, group, offset);
+    }
+
+    /// The same in another queue of the topic.
+    pub fn commit_in(&self, queue: u32, group: &str, offset: i64) {
         let (code, settings) = (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, json!({ "groupName": group }));
         call(&mut raw::connect(&self.broker), code, &json!({}), Some(settings)).unwrap();
         self.ask(
             request::UPDATE_CONSUMER_OFFSET,
-            json!({ "consumerGroup": group, "commitOffset": offset.to_string() }),
+            json!({ "consumerGroup": group, "queueId": queue.to_string(), "commitOffset": offset.to_string() }),
         );
     }
 

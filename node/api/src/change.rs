@@ -85,3 +85,14 @@ impl VersionAnswer {
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+/// Query of `POST /v1/links/NAME:refill`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct RefillQuery {
+    /// Check everything and answer what would be done, but do nothing.
+    pub dry_run: bool,
+    /// Refill although groups could then skip messages that only the standby has.
+    pub force: bool,
+}

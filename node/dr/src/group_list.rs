@@ -292,6 +292,7 @@ mod tests {
             clear: 10,
             passed: 0..0,
             is_passed_exact: false,
+            unconsumed: None,
         };
         let look = |found: &[Option<i64>]| {
             let standings = found.iter().copied().map(standing).collect();

@@ -32,6 +32,7 @@ pub mod settings_sync;
 #[cfg(test)]
 mod simulation;
 pub mod sites;
+pub mod stranded;
 pub mod summary;
 pub mod text;
 pub mod topics;

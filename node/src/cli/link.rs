@@ -85,9 +85,10 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         }
         LinkCommand::Divergence { name, .. } => link_operation::divergence(session, &name),
         LinkCommand::Drill(command) => link_drill::execute(session, command),
-        LinkCommand::Refill { name, change } => {
-            let answer =
-                session.api.post(&format!("{}:refill{}", path(&name), query(change.dry_run)), None::<&Value>)?;
+        LinkCommand::Refill { name, force, change } => {
+            let force = if force { "&force=true" } else { "" };
+            let request = format!("{}:refill?dry_run={}{force}", path(&name), change.dry_run);
+            let answer = session.api.post(&request, None::<&Value>)?;
             effects(session, &answer)
         }
         LinkCommand::Abort { name, change } => {

@@ -18,5 +18,6 @@ mod refill;
 mod retention;
 mod spoiled_standby;
 mod stub_pair;
+mod switched_link;
 mod traces;
 mod verdicts;

@@ -10,10 +10,10 @@ use causeway_tests::link::{GROUPS, LINK, wait};
 
 use crate::stub_pair::{CREATE, Pair};
 
-const TOPIC: &str = "orders";
+pub(crate) const TOPIC: &str = "orders";
 
 /// Two brokers of 4.9.7 with 40 messages, which the group `billing` has consumed.
-fn linked() -> (Pair, Numbers, Numbers) {
+pub(crate) fn linked() -> (Pair, Numbers, Numbers) {
     let broker = || StubBroker::with(StubOptions { version: 407, ..StubOptions::default() });
     let pair = Pair::between(broker(), broker());
     let [source, target] = [&pair.source, &pair.target].map(|at| Numbers { broker: at.stub.address(), topic: TOPIC });
@@ -29,7 +29,7 @@ fn expire(broker: &StubBroker, messages: usize) {
     broker.stub.store().expire(TOPIC, 0, messages);
 }
 
-fn switch(pair: &Pair, to: &str) {
+pub(crate) fn switch(pair: &Pair, to: &str) {
     pair.run(&format!("link switchover dr --to {to} --route-seconds 0"));
     wait(&pair.node, LINK, "both ways", |link| link["figures"]["stream_states"]["running"] == 2);
 }
@@ -162,27 +162,6 @@ fn a_refill_brings_originals_that_the_old_primary_has_deleted_and_nothing_return
 }
 
 #[test]
-fn a_new_group_that_lags_gets_its_offset_on_a_switched_link() {
-    let (pair, source, target) = linked();
-    switch(&pair, "target");
-    target.commit("from-the-start", 0);
-    source.wait_committed("from-the-start", 0);
-    target.send(40..50);
-    switch(&pair, "source");
-    source.send(50..60);
-    for offset in [0, 20, 40, 45, 55] {
-        let group = format!("at-{offset}");
-        source.commit(&group, offset);
-        target.wait_committed(&group, offset);
-        becomes(&Some((0, 0)), || skipped_and_repeated(&pair.node, &group));
-    }
-    target.commit("at-20", 30);
-    becomes(&Some((10, 0)), || skipped_and_repeated(&pair.node, "at-20"));
-    pair.run("link follow-group dr at-20");
-    target.wait_committed("at-20", 20);
-}
-
-#[test]
 fn a_group_keeps_its_offset_when_the_copies_that_placed_it_expire() {
     let (pair, source, target) = linked();
     let group_has = |counts| becomes(&Some(counts), || skipped_and_repeated(&pair.node, "abandoned"));
@@ -201,4 +180,30 @@ fn a_group_keeps_its_offset_when_the_copies_that_placed_it_expire() {
     // Of the messages that a trial consumer takes, the primary has only those from 30 on.
     source.commit("abandoned", 35);
     group_has((5, 0));
+    let refused = pair.node.command(&["link", "refill", "dr"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("stays could skip up to 20"), "{refused:?}");
+    pair.run("link refill dr --force");
+}
+
+#[test]
+fn a_group_needs_all_of_a_queue_in_which_it_has_no_offset_yet() {
+    let pair = Pair::start();
+    let would_skip = |count| becomes(&Some(count), || Some(skipped_and_repeated(&pair.node, "billing")?.0));
+    pair.source.stub.store().create_topic(TOPIC, 2);
+    let [source, target] = [&pair.source, &pair.target].map(|at| Numbers { broker: at.stub.address(), topic: TOPIC });
+    source.send(0..40);
+    pair.source.stub.store().append(TOPIC, 1, b"consumed", b"").unwrap();
+    source.commit_in(1, "billing", 1);
+    pair.run(CREATE);
+    wait(&pair.node, GROUPS, "the copies", |groups| groups["items"][0]["queues"] == 1);
+    would_skip(0);
+    target.commit("billing", 10);
+    would_skip(10);
+    pair.run("link follow-group dr billing");
+    would_skip(0);
+    expire(&pair.target, 30);
+    would_skip(30);
+    refill(&pair);
+    target.wait_held((30..40).chain(0..30));
+    would_skip(0);
 }

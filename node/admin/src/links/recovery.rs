@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, web};
-use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::change::{ChangePlan, RefillQuery};
 use causeway_api::instance::ReplaceQuery;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
@@ -13,8 +13,8 @@ use causeway_core::link::{Link, LinkSpec, RecoveryCommand};
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
 use causeway_dr::links::client_and_masters;
-use causeway_dr::text::named;
-use causeway_dr::topics;
+use causeway_dr::text::{counted, named};
+use causeway_dr::{stranded, topics};
 use causeway_replication::clock;
 use causeway_runtime::connections::known_brokers::are_one_cluster;
 use tokio::time::timeout;
@@ -38,7 +38,7 @@ pub(super) fn routes(config: &mut web::ServiceConfig) {
 }
 
 async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
-    let ChangeQuery { dry_run } = read_query(&request)?;
+    let RefillQuery { dry_run, force } = read_query(&request)?;
     let view = who.view(app.context.cluster.view());
     let link = find(&view, &path)?;
     expect_rights(&who, &link.spec)?;
@@ -46,6 +46,20 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let (name, primary, standby) = (&link.spec.name, &link.primary, link.standby());
     // Links that the user does not see can be in the way too.
     app.context.cluster.view().expect_refillable(name)?;
+    // A refill is also the remedy for a broker that is gone, so an unknown count does not stop it.
+    let risk = match stranded::backlogs(&app.context.dr(), &view, link).await {
+        Err(failure) => Some(format!("whether consumer groups would skip messages is not known: {failure}")),
+        Ok(counts) if counts.is_empty() => None,
+        Ok(counts) => {
+            let (groups, messages) = (named(counts.keys()), counted(counts.values().sum::<u64>(), "message"));
+            let risk = format!("after a refill, {groups} could skip up to {messages} that only {standby} still has");
+            if !force {
+                let advice = format!("consume them there first, or give them up: causeway link refill {name} --force");
+                return Err(Error::Node { code: ErrorCode::CannotSwitch, message: format!("{risk} -> {advice}") });
+            }
+            Some(risk)
+        }
+    };
     let effect = if dry_run {
         format!(
             "link {name} would compare its topics, and copy from {primary} what {standby} lacks, with group offsets"
@@ -64,7 +78,7 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     };
     let back = (link.copies_both_ways() && !link.undecided)
         .then(|| format!("{primary} gets the messages that only {standby} has, unless it has expired or retired them"));
-    Ok(json(&ChangePlan { dry_run, effects: [effect, expired].into_iter().chain(back).collect() }))
+    Ok(json(&ChangePlan { dry_run, effects: [effect, expired].into_iter().chain(back).chain(risk).collect() }))
 }
 
 async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,6 +1,6 @@
 //! The requests of migrations, and those that restore protection after a loss.
 
-use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::change::{ChangePlan, RefillQuery};
 use causeway_api::instance::ReplaceQuery;
 use causeway_api::migration::{AssessRequest, Assessment, FinishRequest, MigrationAccount, Reading};
 use causeway_api::topic_move::MoveTopics;
@@ -14,7 +14,7 @@ pub(super) fn add(book: &mut Book) {
     book.add("POST /v1/migrations/NAME:finish", parts, 200, vec![answer]);
     let (query, answer) = (book.query::<ReplaceQuery>(), book.of::<ChangePlan>());
     book.add("POST /v1/instances/NAME:replace", query, 200, vec![answer]);
-    let (query, answer) = (book.query::<ChangeQuery>(), book.of::<ChangePlan>());
+    let (query, answer) = (book.query::<RefillQuery>(), book.of::<ChangePlan>());
     book.add("POST /v1/links/NAME:refill", query, 200, vec![answer]);
     let (parts, answer) = (book.change::<MoveTopics>(), book.of::<ChangePlan>());
     book.add("POST /v1/links/NAME:move-topics", parts, 200, vec![answer]);

@@ -5,6 +5,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::format::seconds;
 use causeway_core::name::Name;
 use causeway_replication::topic_name::is_ordinary;
+use causeway_runtime::status::survey::StreamSurvey;
 
 use super::cluster::by_hand;
 use super::{Counts, Finding, Goal, Private, Question, Streams};
@@ -236,7 +237,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         }
         TopicsStopped(streams) | TopicsInterrupted(streams) => {
             let show = format!("causeway stream show {}", streams.names.first()?);
-            listed([show].into_iter().chain(exclude_missing(facts).or_else(|| retire_missing(streams, facts))))
+            listed([show].into_iter().chain(leave_out(facts)))
         }
         QueuesEnded(_) => {
             format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
@@ -257,7 +258,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
                 "if its disks were replaced, move to {to}, which then fills it again: causeway link failover {name} \
                  --to {to} --force"
             );
-            listed([fail_over].into_iter().chain(exclude_missing(facts)))
+            listed([fail_over].into_iter().chain(leave_out(facts)))
         }
         StandbyLacksTopics(_) => format!("unless they are copied again within a minute: causeway link refill {name}"),
         CopiesUnknown(at, _) => format!("causeway instance test {at}"),
@@ -314,6 +315,11 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
     })
 }
 
+/// The command for topics that the primary lacks at all or some of its brokers.
+fn leave_out(facts: &Facts<'_>) -> Option<String> {
+    exclude_missing(facts).or_else(|| facts.outgoing().find_map(retire_missing))
+}
+
 /// The command that leaves out the topics that are gone. It has to repeat earlier exclusions.
 fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<String> {
     let topics = facts.outgoing().filter_map(|stream| Some(&stream.committed.link.as_ref()?.topic));
@@ -325,10 +331,9 @@ fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<Strin
     Some(format!("if you deleted these topics: causeway link update {} {flags}", link.spec.name))
 }
 
-/// The command that gives up the first stream's queues at brokers without its topic. Name servers can keep their route.
-fn retire_missing(streams: &Streams, facts: &Facts<'_>) -> Option<String> {
-    let name = streams.names.first()?;
-    let queues = facts.outgoing().find(|stream| stream.committed.spec.name == *name)?.current();
+/// The command that gives up a stream's queues at brokers without its topic. Name servers can keep their route.
+fn retire_missing(stream: &StreamSurvey<'_>) -> Option<String> {
+    let (name, queues) = (&stream.committed.spec.name, stream.current());
     let missing =
         queues.filter(|part| part.figures.as_ref().and_then(|now| now.condition.code) == Some(ErrorCode::TopicMissing));
     let flags = Vec::from_iter(missing.map(|part| format!("--queue {}", part.id.source))).join(" ");

@@ -14,6 +14,7 @@ mod due;
 mod expired;
 mod queues;
 mod tables;
+mod unstarted;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
@@ -85,6 +86,8 @@ pub struct TargetOffsets {
     pub passed: Range<i64>,
     /// True if it is known to have consumed none of the later messages produced at the target.
     pub is_passed_exact: bool,
+    /// The first of them whose copy it has yet to consume, if that is known. It can be before `wanted`.
+    pub unconsumed: Option<i64>,
 }
 
 impl TargetOffsets {
@@ -250,10 +253,14 @@ pub async fn look(
     ends: &Ends,
     scope: &Scope<'_>,
     translator: &mut OffsetTranslator,
-    pops: Option<&mut Pops>,
+    mut pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
     let mut compared = Compared::default();
-    let comparison = look_again(ends, scope, &mut compared, translator, pops).await?;
+    let mut comparison = look_again(ends, scope, &mut compared, translator, pops.as_deref_mut()).await?;
+    if comparison.missing.is_empty() && unstarted::add_offsets(ends, scope, &mut compared) {
+        compared.due = DueGroups::default();
+        comparison = look_again(ends, scope, &mut compared, translator, pops).await?;
+    }
     compared.source.groups.retain(|group, _| !compared.deleted.names.contains(group));
     Ok(Comparison { at_source: compared.source.groups, ..comparison })
 }
@@ -324,7 +331,7 @@ pub(super) async fn look_again(
     let found = translator.answer(scope.view.cluster.unwrap_or_default(), questions, only.is_none()).await;
     let look = |group: &String, consumed: &Offsets| {
         let (here, there) = (names.full(group), target.groups.get(&ends.target_names.full(group)));
-        queues.look(group, (consumed, there), &found, |source| pops.unknown(&here, source))
+        queues.look(group, (consumed, there), (&found, translator), |source| pops.unknown(&here, source))
     };
     let mut looks = BTreeMap::new();
     for (group, committed) in &selected {
@@ -424,6 +431,7 @@ fn stand(
         retired: retired.partitions.clone(),
         passed,
         is_passed_exact: false,
+        unconsumed: None,
     });
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Judgement {
     pub(super) is_moved: bool,
     /// True if the group is ahead of its consumers at the source. Two-way links only.
     pub(super) is_ahead: bool,
+    /// True if an offset at the target is lower than it was: somebody reset it, or its broker was killed.
+    pub(super) has_gone_back: bool,
     /// A queue in which the target has a smaller offset than this node wrote.
     pub(super) not_taken: Option<TopicQueue>,
 }
@@ -54,8 +56,22 @@ pub(super) fn judge(
             judgement.is_moved = true;
             continue;
         }
+        let confirmed = match written(standing) {
+            Some(written) => written.replaced.is_none().then_some(written.offset),
+            None => noted.map(|noted| noted.offset),
+        };
+        judgement.has_gone_back |=
+            standing.found.is_some_and(|found| Some(found) < confirmed.min(Some(standing.wanted)));
         if noted.is_some_and(|noted| noted.is_written && standing.found.is_none_or(|found| found < noted.offset)) {
             judgement.not_taken.get_or_insert_with(|| standing.place.clone());
+        }
+        // The group went back at the source, over copies of messages that were produced here.
+        if let Some(next) =
+            standing.unconsumed.filter(|next| author == Some(Author::Link) && Some(*next) < standing.found)
+        {
+            let wanted = next.min(standing.wanted);
+            judgement.due.push((TargetOffsets { wanted, ..standing.clone() }, standing.found));
+            continue;
         }
         let due = match (standing.found, noted) {
             // Brokers can lose the offsets of a group.
@@ -180,6 +196,7 @@ mod tests {
             retired: Vec::new(),
             passed: 0..0,
             is_passed_exact: false,
+            unconsumed: None,
         };
         let look = GroupLook { standings: vec![standing], ..GroupLook::default() };
         let noted = noted.map(|noted| (("g".to_owned(), place), noted)).into_iter().collect();

@@ -145,7 +145,8 @@ impl Counter<'_> {
         let Some(found) = self.standby.get(self.ends, &place.group, &at.place).min(at.found) else { return 0 };
         // Unconsumed originals can stand before the next copy. Those that have expired are counted as such.
         let consumed = if is_both_ways && look.expired == 0 { at.reached } else { at.wanted };
-        length(&(consumed.max(self.own_offset(&place.group, at).unwrap_or(0))..found))
+        let consumed = consumed.max(self.own_offset(&place.group, at).unwrap_or(0));
+        length(&(at.unconsumed.filter(|_| look.expired == 0).map_or(consumed, |next| next.min(consumed))..found))
     }
 
     /// The offset that the link wrote, unless the group has gone back since.

@@ -229,6 +229,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let Some(link) = now.links.get(&link.spec.name).filter(|now| now.id == link.id) else { return Ok(None) };
         let new = first_homes(link, self.way, looks);
         self.settle(new.clone(), false).await?;
+        self.settle(self.deleted_at_standby(&ends, &comparison).await, true).await?;
         let mut due: BTreeMap<&str, Due<'_>> = BTreeMap::new();
         for (place, look) in looks {
             let why = match link.homes.get(place).or_else(|| new.get(place)) {

@@ -56,6 +56,11 @@ impl OffsetTranslator {
         self.0.get(id).is_some_and(|map| map.has_found_copy(offset))
     }
 
+    /// See [`OffsetMap::next_original`].
+    pub(super) fn next_original(&self, id: &PartitionId, consumed: i64) -> Option<i64> {
+        self.0.get(id)?.next_original(consumed)
+    }
+
     /// Translates offsets. If these are those of all groups, it drops what is not asked for.
     pub(super) async fn answer(
         &mut self,

@@ -108,6 +108,7 @@ mod tests {
                 retired,
                 passed,
                 is_passed_exact: false,
+                unconsumed: None,
             };
             GroupLook { standings: vec![standing], ..GroupLook::default() }
         };

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use causeway_core::ids::Incarnation;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
@@ -69,8 +70,15 @@ impl WayBack<'_> {
             Some(end) => end,
             None => answers.get(&OLDEST)?.clone().map(|oldest| oldest.min(present).unwrap_or(0)),
         };
-        let first =
-            self.partition.overlap().map(|_| BEFORE_ALL).or(self.partition.activations.first().map(|first| first.from));
+        // Its earlier copies, and their spans, went with a retired queue.
+        let has_new_target = [self.partition.source_incarnation, self.partition.target_incarnation]
+            .iter()
+            .all(|incarnation| *incarnation != Incarnation::default());
+        let first = self.partition.overlap().filter(|_| !has_new_target).map(|_| BEFORE_ALL).or(self
+            .partition
+            .activations
+            .first()
+            .map(|first| first.from));
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
 
@@ -79,6 +87,9 @@ impl WayBack<'_> {
     pub(super) fn is_exact(&self, passed: &Range<i64>, consumed: &Offsets) -> bool {
         consumed.get(&self.copies).is_some_and(|offset| passed.end > 0 || *offset == 0 || self.partition.rewinds == 0)
             && self.partition.checkpoint.is_some()
-            && self.partition.overlap().is_none_or(|overlap| overlap.compared.end <= passed.end)
+            && self
+                .partition
+                .overlap()
+                .is_none_or(|overlap| overlap.held.is_empty() || overlap.compared.end <= passed.end)
     }
 }

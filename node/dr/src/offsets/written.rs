@@ -217,6 +217,7 @@ pub(super) mod tests {
             retired: Vec::new(),
             passed: 0..0,
             is_passed_exact: false,
+            unconsumed: None,
         }
     }
 

@@ -35,7 +35,7 @@ use crate::links::board::LinkBoard;
 use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
 use crate::offsets::groups::{Ends, TopicQueue};
-use crate::offsets::needs::{Needs, needs};
+use crate::offsets::needs::{Needs, in_queue, needs};
 use crate::offsets::sync::keeps_groups;
 
 /// Time between two looks for streams that wait, and between two checks of a standby.
@@ -314,8 +314,8 @@ impl Topics for Reading<'_> {
     }
 
     fn needed_from(&self, topic: &Endpoint, queue: &QueueId) -> Option<i64> {
-        let groups = self.needs.get(&TopicQueue { topic: topic.topic.clone(), queue: queue.clone() });
-        groups.filter(|_| topic.instance == *self.primary)?.values().copied().min()
+        let groups = in_queue(&self.needs, &TopicQueue { topic: topic.topic.clone(), queue: queue.clone() });
+        groups.into_values().min().filter(|_| topic.instance == *self.primary)
     }
 }
 

@@ -5,6 +5,7 @@
 //! | the source deleted uncopied messages | the target has had them, or no consumer needs them | skip |
 //! | the target deleted messages after the checkpoint | they are before its minimum | skip, which drops nothing |
 //! | a queue of the primary begins again at 0 | its last message had expired (`cleanExpiredCQ`) | restart |
+//! | the primary has lost all copies in a queue | that, or an operator has restarted the queue | restart |
 //! | a gap, or an unreadable last copy | it is before the minimum by now | retry |
 //!
 //! The owner of a partition decides with the command of an operator, so the partition's history shows it.
@@ -35,7 +36,7 @@ use tokio::time::Instant;
 use super::refill::Refilling;
 use crate::links::CONCURRENCY;
 use crate::offsets::groups::{Ends, TopicQueue};
-use crate::offsets::needs::{Needs, needs};
+use crate::offsets::needs::{Needs, in_queue, needs};
 
 /// Time after which a fault that stays is examined again. A group may have been deleted or excluded.
 const RECHECK: Duration = Duration::from_secs(15);
@@ -135,8 +136,8 @@ impl Case<'_> {
     /// True unless all consumers read at the source, and are at this offset or later.
     fn is_needed(&self, end: i64, [at_source, at_target]: &[Needs; 2]) -> bool {
         let Self { view, link, stream, .. } = *self;
-        let (from, target, none) = (&stream.spec.source.instance, &stream.spec.target, BTreeMap::new());
-        let (here, there) = (at_source.get(&self.source()).unwrap_or(&none), at_target.get(&self.target()));
+        let (from, target) = (&stream.spec.source.instance, &stream.spec.target);
+        let (here, there) = (in_queue(at_source, &self.source()), at_target.get(&self.target()));
         let reads_here = |group: &String| {
             let topic = stream.link.as_ref().map(|member| member.topic.clone()).unwrap_or_default();
             let home = link.homes.get(&GroupTopic { group: group.clone(), topic });
@@ -194,6 +195,19 @@ impl Case<'_> {
         (last.target_offset - last.source_offset == distance).then_some(last.target_offset + 1)
     }
 
+    /// True if the opposite stream has taken the target queue as a new one since this partition's last decision.
+    fn is_target_restarted(&self) -> bool {
+        let Self { view, stream, partition, .. } = *self;
+        let since = partition.resolved.last().map_or(stream.created_at, |last| last.at);
+        let mut back = view.opposite_of(stream).into_iter().flat_map(|opposite| open_partitions(view, opposite));
+        let back = back.find(|(id, back)| back.source(id).queue_id() == partition.target && back.fault.is_none());
+        back.and_then(|(_, back)| back.resolved.last()).is_some_and(|last| {
+            matches!(last.fault, Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. })
+                && matches!(last.resolution, Resolution::Restart { .. })
+                && since < last.at
+        })
+    }
+
     /// For faults that drop no message when they are resolved.
     async fn resolution(&self, ends: &Ends) -> Result<Option<Resolution>, RequestError> {
         let (Some(checkpoint), spec) = (&self.partition.checkpoint, &self.stream.spec) else { return Ok(None) };
@@ -221,7 +235,8 @@ impl Case<'_> {
             Fault::TargetLost { .. } if !self.link.may_fill(&spec.target.instance) => {
                 let Some(last) = checkpoint.last_copy else { return Ok(None) };
                 let start = StartPosition::Offset(checkpoint.source_next);
-                was_cleaned(target, source, last.source_offset).await?.then_some(restart(start))
+                (self.is_target_restarted() || was_cleaned(target, source, last.source_offset).await?)
+                    .then_some(restart(start))
             }
             _ => None,
         })

@@ -54,8 +54,8 @@ pub struct OffsetMap {
     /// Those of them whose copy was not seen.
     unproven: BTreeSet<i64>,
     missed: BTreeMap<i64, (RequestError, Instant)>,
-    /// Source offsets by target offset, for the opposite direction.
-    passed: BTreeMap<i64, i64>,
+    /// For the opposite direction, by target offset: the source offsets after the previous copy, and of the next one.
+    passed: BTreeMap<i64, (i64, Option<i64>)>,
 }
 
 /// Range in which a consumer group can be advanced.
@@ -220,6 +220,16 @@ impl OffsetMap {
         Ok(previous.filter(|previous| *previous < next).map(|previous| previous.saturating_add(1)))
     }
 
+    /// False if the queue ends before the last copy, or has another message in its place.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the target does not answer.
+    pub async fn is_intact<Q: Queue>(&self, queue: &Q, last: LastCopy) -> Result<bool, RequestError> {
+        let read = queue.read(last.target_offset, 1, Duration::ZERO).await?;
+        let found = read.records.first().filter(|record| record.queue_offset == last.target_offset);
+        Ok(last.target_offset < read.bounds.maximum && found.is_none_or(|record| self.recognise(record).is_some()))
+    }
+
     /// True if [`Self::of`] has seen the first copy from this source offset on, so that none of them had expired.
     pub fn has_found_copy(&self, offset: i64) -> bool {
         self.found.contains_key(&offset) && !self.unproven.contains(&offset)
@@ -289,21 +299,27 @@ impl OffsetMap {
             // Messages that were copied again follow later copies.
             return Ok(0);
         }
-        if let Some(found) = self.passed.get(&consumed) {
+        if let Some((found, _)) = self.passed.get(&consumed) {
             return Ok(*found);
         }
         if consumed < queue.minimum().await? {
             // Messages removed by retention may not have been consumed, and the source may still have them.
             return Ok(0);
         }
-        let found = self.first_from(queue, last, consumed).await?.map_or(0, |copy| copy.previous_copy_end);
+        let found = self.first_from(queue, last, consumed).await?;
+        let found = found.map_or((0, None), |copy| (copy.previous_copy_end, Some(copy.place.source_offset)));
         self.passed.insert(consumed, found);
-        Ok(found)
+        Ok(found.0)
     }
 
     /// True if [`Self::passed`] has found the next copy after this target offset, so that even a result of 0 is exact.
     pub fn has_found_next(&self, consumed: i64) -> bool {
         self.passed.contains_key(&consumed)
+    }
+
+    /// Source offset of the nearest copy from this target offset on that [`Self::passed`] has seen.
+    pub fn next_original(&self, consumed: i64) -> Option<i64> {
+        self.passed.range(consumed..).find_map(|(_, (_, next))| *next)
     }
 
     /// Like [`Self::passed`], and also past the messages before the next copy, which were left out.

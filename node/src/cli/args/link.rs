@@ -194,6 +194,9 @@ pub enum LinkCommand {
     Refill {
         /// The link
         name: String,
+        /// Refill although groups could then skip messages that only the standby has
+        #[arg(long)]
+        force: bool,
         /// Options of every change.
         #[command(flatten)]
         change: Change,

@@ -178,6 +178,8 @@ fn a_group_gets_its_backlog_of_a_retired_broker_after_a_move() {
     scene.node.wait_through("dr.orders", 6);
     scene.retire(0);
     scene.wait_ready();
+    let refused = scene.node.command(&["link", "refill", "dr"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("billing could skip up to 3"), "{refused:?}");
     scene.run("link switchover dr --to target --route-seconds 0");
     scene.node.wait_through("dr.back.orders", 6);
     // Offsets are synced twice a second.

@@ -22,7 +22,7 @@ use causeway_rocketmq::Client;
 use futures::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Comparison, Ends, GroupLook, TopicQueue};
+use super::{Comparison, Ends, GroupLook, Offsets, TopicQueue};
 use crate::offsets::translator::OffsetTranslator;
 
 /// Number of source queues that are examined concurrently.
@@ -58,9 +58,13 @@ pub(crate) async fn count_expired(
     deadline: Instant,
 ) {
     let mut subjects = subjects(view, link, way);
-    let groups = BTreeSet::from_iter(comparison.groups.keys().map(|place| ends.source_names.full(&place.group)));
-    for (place, offset) in groups.iter().filter_map(|group| comparison.at_source.get(group)).flatten() {
-        subjects.get_mut(place).into_iter().for_each(|subject| _ = subject.offsets.insert(*offset));
+    let mut readers = BTreeMap::<&str, Vec<_>>::new();
+    for of in comparison.groups.keys() {
+        readers.entry(&of.topic).or_default().extend(comparison.at_source.get(&ends.source_names.full(&of.group)));
+    }
+    for (place, subject) in &mut subjects {
+        let groups = subject.stream.link.as_ref().and_then(|member| readers.get(member.topic.as_str()));
+        subject.offsets.extend(groups.into_iter().flatten().map(|consumed| next_offset(consumed, place)));
     }
     let reads = Vec::from_iter(subjects.iter().map(|(place, subject)| async move {
         let late = |_| Err(RequestError::new(ErrorCode::TimedOut, "its oldest message was not found in time"));
@@ -76,10 +80,10 @@ pub(crate) async fn count_expired(
         let Some(consumed) = comparison.at_source.get(&ends.source_names.full(&of.group)) else { continue };
         let mut minimums = BTreeMap::new();
         for (place, deleted) in found.get(of.topic.as_str()).into_iter().flatten() {
-            let Some(offset) = consumed.get(*place) else { continue };
             match deleted {
                 Ok(deleted) => {
-                    look.expired = look.expired.saturating_add(count_from(&deleted.ranges, *offset));
+                    look.expired =
+                        look.expired.saturating_add(count_from(&deleted.ranges, next_offset(consumed, place)));
                     minimums.extend(&deleted.minimums);
                 }
                 Err(RequestError { why, .. }) => {
@@ -89,6 +93,11 @@ pub(crate) async fn count_expired(
         }
         count_repeated(view, look, &minimums);
     }
+}
+
+/// A group needs all messages of a queue that was added since it last consumed the topic.
+fn next_offset(consumed: &Offsets, place: &TopicQueue) -> i64 {
+    consumed.get(place).copied().unwrap_or(0)
 }
 
 /// Deleted messages cannot be consumed again. Refilled ones can, because they follow newer ones.

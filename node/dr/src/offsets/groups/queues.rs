@@ -13,7 +13,7 @@ use causeway_runtime::queue_life::can_be_consumed;
 use super::common::Common;
 use super::tables::Missing;
 use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TopicQueue, stand};
-use crate::offsets::translator::{Found, Question, Wanted};
+use crate::offsets::translator::{Found, OffsetTranslator, Question, Wanted};
 use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
 
 pub(super) struct Queues<'a> {
@@ -115,7 +115,7 @@ impl<'a> Queues<'a> {
         &self,
         group: &str,
         (consumed, present): (&Offsets, Option<&Offsets>),
-        found: &Found,
+        (found, translator): (&Found, &OffsetTranslator),
         unknown: impl Fn(&TopicQueue) -> Option<String>,
     ) -> BTreeMap<GroupTopic, GroupLook> {
         let (mut looks, none_retired) = (BTreeMap::new(), Retired::default());
@@ -140,6 +140,8 @@ impl<'a> Queues<'a> {
             stand(look, (place, self.retired.get(place).unwrap_or(&none_retired)), &of_parts, present, (found, passed));
             if let Some(standing) = look.standings.last_mut().filter(|standing| standing.place == *place) {
                 standing.is_passed_exact = back.is_some_and(|back| back.is_exact(&standing.passed, consumed));
+                standing.unconsumed =
+                    back.and_then(|back| translator.next_original(back.id, *consumed.get(&back.copies)?));
                 self.common.hold_back(standing, consumed);
             }
         }

@@ -1,8 +1,10 @@
 //! Computes how far a group can move at the target, or why it stays.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::link::GroupTopic;
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
@@ -13,9 +15,10 @@ use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 
 use super::{CONCURRENCY, SyncState, Visitor};
-use crate::offsets::groups::{Ends, TargetOffsets, TopicQueue};
+use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::End;
 use crate::offsets::policy::Judgement;
+use crate::offsets::written::written;
 
 /// Result for a group in a topic.
 #[derive(Debug, Default)]
@@ -42,8 +45,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 self.link.spec.name
             ));
         }
+        // A reset at the primary counts, also for a group that has not consumed there yet.
+        let is_moved = judgement.is_moved || judgement.has_gone_back && self.link.is_closed(source);
         let mut at_both = None;
-        if judgement.is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
+        if is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
             match ends.is_consumed_at_source(group).await {
                 Ok(false) => {}
                 Ok(true) => at_both = Some(format!("its consumers are connected to {source} and to {target}")),
@@ -54,7 +59,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         if let Some(why) = at_both.take_if(|_| !self.link.is_closed(source)) {
             return leave(why);
         }
-        if judgement.is_moved && at_both.is_none() {
+        if is_moved && at_both.is_none() {
             let why = format!("its consumers moved it at {target}: that counts from now on");
             return Plan { is_moved: true, ..leave(why) };
         }
@@ -92,6 +97,29 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         plan
     }
 
+    /// Groups that stayed at the standby in a move, and were deleted there. They belong to the primary from now on.
+    pub(super) async fn deleted_at_standby(&self, ends: &Ends, comparison: &Comparison) -> BTreeMap<GroupTopic, Name> {
+        let (link, (source, target)) = (self.link, self.way);
+        let has_stayed = |place: &&GroupTopic| link.homes.get(*place) == Some(link.standby());
+        let mut deleted = Vec::new();
+        if link.is_closed(source) {
+            for group in &comparison.deleted {
+                let first = GroupTopic { group: group.clone(), topic: String::new() };
+                let places = link.homes.range(first..).map(|(place, _)| place);
+                deleted.extend(places.take_while(|place| place.group == *group).filter(has_stayed));
+            }
+        } else if link.is_closed(target) && link.copies_both_ways() && comparison.missing.is_empty() {
+            let absent = comparison
+                .groups
+                .iter()
+                .filter(|(_, look)| !look.is_present && look.standings.iter().any(|at| !at.consumed.is_empty()));
+            for place in absent.map(|(place, _)| place).filter(has_stayed).take(CONCURRENCY) {
+                deleted.extend((ends.is_consumed_at_target(&place.group).await == Ok(false)).then_some(place));
+            }
+        }
+        deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
+    }
+
     /// Computes the offset that the group can move to now, from the one last known at the target. Moving back needs no
     /// check. The first offset in a queue needs none either, unless the topic is copied back: the group may still have
     /// to consume messages that were produced at the target. It skips those whose copies it has consumed.
@@ -104,6 +132,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         known: Option<i64>,
     ) -> Result<Advance, RequestError> {
         let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
+        let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
+        // Brokers delete offsets with their topic. Those of the old topic would skip messages of a new one.
+        if standing.found.is_none() && written(self.view, group, standing).is_some() {
+            self.expect_copies(&queue, standing).await?;
+        }
         // The way back passes the copies of a retired queue, although the group cannot consume their originals.
         let unconsumed =
             if passed.is_empty() { Vec::new() } else { memory.shared.unconsumed(self.view, group, standing) };
@@ -133,8 +166,20 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let known = memory.shared.skip(place, &consumed, known).min(*wanted);
         let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
         let row = only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row());
-        let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
-        OffsetMap::advance(&consumed, &queue, Reach { from: known, to: *wanted, clear: *clear, row, passed }).await
+        // Also if that message has expired here: the next comparison would set the group back to it.
+        let to = standing.unconsumed.map_or(*wanted, |next| next.clamp(known, *wanted));
+        OffsetMap::advance(&consumed, &queue, Reach { from: known, to, clear: *clear, row, passed }).await
+    }
+
+    async fn expect_copies(&self, queue: &TargetQueue, standing: &TargetOffsets) -> Result<(), RequestError> {
+        for (id, partition) in standing.consumed.iter().filter_map(|(id, _)| self.view.partitions.get_key_value(id)) {
+            let Some(last) = partition.checkpoint.as_ref().and_then(|done| done.last_copy) else { continue };
+            if !OffsetMap::new(self.view.cluster.unwrap_or_default(), id, partition).is_intact(queue, last).await? {
+                let why = format!("{} has lost messages of {}", self.way.1, standing.place.topic);
+                return Err(RequestError::new(ErrorCode::TargetLost, why));
+            }
+        }
+        Ok(())
     }
 
     fn is_copied_back(&self, standing: &TargetOffsets) -> bool {

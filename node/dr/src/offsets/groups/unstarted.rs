@@ -1,0 +1,33 @@
+//! Finds queues that a group has not begun at the primary, although somebody has consumed their copies in its name.
+
+use causeway_core::partition::Partition;
+use causeway_replication::overlap::open_partitions;
+
+use super::{Compared, Ends, Scope, TopicQueue};
+
+/// Gives the group the offset 0 in these queues, so that a comparison includes them. Returns true if there are any.
+pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, target, .. }: &mut Compared) -> bool {
+    let Scope { view, link, way: (from, to), .. } = *scope;
+    let mut added = Vec::new();
+    let has_copies = |partition: &Partition| partition.checkpoint.as_ref().is_some_and(|done| done.last_copy.is_some());
+    for stream in view.selected_streams_from(link, from).filter(|_| link.is_closed(to)) {
+        for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| has_copies(partition)) {
+            let here = TopicQueue { topic: stream.spec.source.topic.clone(), queue: partition.source(id).queue_id() };
+            let there = TopicQueue { topic: stream.spec.target.topic.clone(), queue: partition.target.clone() };
+            let is_unstarted = |full: &&String| source.groups.get(*full).is_some_and(|at| !at.contains_key(&here));
+            let at_target = |full: &str| {
+                let group = ends.source_names.own(full).filter(|group| scope.selects(group))?;
+                let found = *target.groups.get(&ends.target_names.full(&group))?.get(&there)?;
+                // If the link wrote it, the primary has had an offset, and has dropped it with the topic.
+                partition.group_offsets.get(&group).is_none_or(|written| !written.explains(found)).then_some(found)
+            };
+            let groups = source.readers(&here.topic).filter(is_unstarted).filter(|full| at_target(full) > Some(0));
+            added.extend(groups.map(|full| (full.clone(), here.clone())));
+        }
+    }
+    let has_any = !added.is_empty();
+    for (group, place) in added {
+        source.groups.entry(group).or_default().insert(place, 0);
+    }
+    has_any
+}
