@@ -91,6 +91,11 @@ pub struct TargetOffsets {
 }
 
 impl TargetOffsets {
+    /// True if nothing has to be written until the group or its queues change.
+    pub(super) fn is_settled(&self) -> bool {
+        self.found == Some(self.wanted) && self.unconsumed.is_none_or(|next| self.wanted <= next)
+    }
+
     /// Offset to set when an operator asks for it. `None` if the group may not have consumed the messages produced at
     /// the target.
     #[must_use]

@@ -245,7 +245,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                         written(&now, &place.group, standing).or_else(|| inherited(&now, link, target, standing))
                     };
                     let judgement = judge(&place.group, look, &memory.noted, written, self.link.copies_both_ways());
-                    if look.standings.iter().any(|standing| standing.found != Some(standing.wanted)) {
+                    if !look.standings.iter().all(TargetOffsets::is_settled) {
                         memory.compared.due.add([place.group.clone()]);
                     }
                     due.entry(&place.group).or_default().push((place, judgement, look.failure.clone()));

@@ -181,6 +181,7 @@ fn a_group_gets_its_backlog_of_a_retired_broker_after_a_move() {
     let refused = scene.node.command(&["link", "refill", "dr"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("billing could skip up to 3"), "{refused:?}");
     scene.run("link switchover dr --to target --route-seconds 0");
+    wait(&scene.node, LINK, "the way back", |link| link["figures"]["stream_states"]["running"] == 2);
     scene.node.wait_through("dr.back.orders", 6);
     // Offsets are synced twice a second.
     std::thread::sleep(std::time::Duration::from_secs(3));
