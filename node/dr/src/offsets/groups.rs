@@ -51,6 +51,11 @@ pub struct TopicQueue {
 }
 
 impl TopicQueue {
+    /// Lower bound of the queues of a topic, for range scans.
+    pub(super) fn first_of(topic: &str) -> Self {
+        Self { topic: topic.to_owned(), queue: QueueId { broker: String::new(), queue: 0 } }
+    }
+
     /// Converts it to the type of the client.
     #[must_use]
     pub fn queue(&self) -> Queue {

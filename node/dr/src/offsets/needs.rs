@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::link::{CopyDirection, GroupTopic, Link};
 use causeway_core::state::State;
-use causeway_core::topic::QueueId;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::group_names::is_of_application;
 
@@ -43,7 +42,7 @@ pub(crate) async fn needs(
 
 /// Offsets in a queue of all groups that read its topic. A group without one needs the whole queue.
 pub(crate) fn in_queue<'a>(needs: &'a Needs, place: &TopicQueue) -> BTreeMap<&'a String, i64> {
-    let first = TopicQueue { topic: place.topic.clone(), queue: QueueId { broker: String::new(), queue: 0 } };
+    let first = TopicQueue::first_of(&place.topic);
     let readers =
         needs.range(first..).take_while(|(at, _)| at.topic == place.topic).flat_map(|(_, groups)| groups.keys());
     let own = needs.get(place);

@@ -51,12 +51,13 @@ pub(super) fn judge(
     let mut judgement = Judgement::default();
     for standing in &look.standings {
         let noted = noted.get(&(group.to_owned(), standing.place.clone()));
-        let author = standing.found.zip(written(standing)).map(|(found, written)| author(found, written, noted));
+        let written = written(standing);
+        let author = standing.found.zip(written).map(|(found, written)| author(found, written, noted));
         if author == Some(Author::Others) && !is_both_ways {
             judgement.is_moved = true;
             continue;
         }
-        let confirmed = match written(standing) {
+        let confirmed = match written {
             Some(written) => written.replaced.is_none().then_some(written.offset),
             None => noted.map(|noted| noted.offset),
         };

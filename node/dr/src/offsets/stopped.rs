@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use causeway_core::fault::Fault;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
+use causeway_core::site::Obstacle;
 use causeway_core::state::State;
 use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
@@ -58,7 +59,7 @@ impl Stopped {
     pub(crate) fn why(&self) -> String {
         let stream = &self.stream;
         match self.expired {
-            0 => format!("stream {stream} is stopped by a fault: causeway stream show {stream}"),
+            0 => Obstacle::StreamFaulted(stream.clone()).to_string(),
             count => {
                 let messages = counted(count, "message");
                 format!("it has not consumed {messages} that expired without a copy: causeway stream show {stream}")

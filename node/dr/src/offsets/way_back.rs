@@ -74,11 +74,9 @@ impl WayBack<'_> {
         let has_new_target = [self.partition.source_incarnation, self.partition.target_incarnation]
             .iter()
             .all(|incarnation| *incarnation != Incarnation::default());
-        let first = self.partition.overlap().filter(|_| !has_new_target).map(|_| BEFORE_ALL).or(self
-            .partition
-            .activations
-            .first()
-            .map(|first| first.from));
+        let is_compared = self.partition.overlap().is_some() && !has_new_target;
+        let began = self.partition.activations.first().map(|first| first.from);
+        let first = if is_compared { Some(BEFORE_ALL) } else { began };
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
 

@@ -124,8 +124,7 @@ impl OffsetTables {
 }
 
 pub(super) fn has_topic(offsets: &Offsets, topic: &str) -> bool {
-    let first = TopicQueue { topic: topic.to_owned(), queue: QueueId { broker: String::new(), queue: 0 } };
-    offsets.range(first..).next().is_some_and(|(known, _)| known.topic == topic)
+    offsets.range(TopicQueue::first_of(topic)..).next().is_some_and(|(known, _)| known.topic == topic)
 }
 
 /// Stands for a queue in large sets. Two queues with the same digest only cause a needless comparison.
