@@ -288,3 +288,11 @@ groups:
         annotations:
           summary: "no node has served a backup for two days"
           description: "journalctl -u causeway-backup says why."
+
+      - alert: CausewayDataDirectoryLarge
+        expr: max by (node) (causeway_data_directory_bytes) > 2 * 1024 ^ 3
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "the data directory of {{ $labels.node }} takes {{ $value | humanize1024 }}B"
+          description: "A node stops when its disk is full. du -sh on the folders of the directory shows which one is large."

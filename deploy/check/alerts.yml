@@ -191,3 +191,16 @@ tests:
         expr: count(ALERTS{alertname="CausewayBackupMissing"})
         exp_samples:
           - { value: 1, labels: "{}" }
+
+  - name: one data directory grows, and another one is large for a moment
+    interval: 5m
+    input_series:
+      - series: causeway_data_directory_bytes{node="n1"}
+        values: 2000000000+100000000x24
+      - series: causeway_data_directory_bytes{node="n2"}
+        values: 50000000x18 3000000000x6
+    promql_expr_test:
+      - eval_time: 2h
+        expr: count by (node) (ALERTS{alertname="CausewayDataDirectoryLarge",alertstate="firing"})
+        exp_samples:
+          - { value: 1, labels: '{node="n1"}' }

@@ -152,6 +152,7 @@ impl Assembly {
         let links = Arc::new(LinkBoard::default());
         let scraper = Scraper {
             node: config.node.name.clone(),
+            data_directory: config.node.data_directory.clone(),
             reporter: reporter.clone(),
             board: Arc::clone(&board),
             everywhere: Arc::clone(&everywhere.board),

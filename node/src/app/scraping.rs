@@ -1,5 +1,6 @@
 //! Collects all metrics of the node, for HTTP requests and for the OpenTelemetry collector.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -25,6 +26,7 @@ use crate::config::NodeConfig;
 #[derive(Clone)]
 pub(super) struct Scraper {
     pub(super) node: Name,
+    pub(super) data_directory: PathBuf,
     pub(super) reporter: Reporter,
     pub(super) board: Arc<StatusBoard>,
     pub(super) everywhere: Arc<StatusBoard>,
@@ -73,6 +75,9 @@ impl Scraper {
         let (everywhere, links, monitor, now) = (&*self.everywhere, &*self.links, &*self.monitor, sources.now);
         metrics::collect(page, &metrics::Sources { view: &view, node: &figures, everywhere, links, monitor, now });
         page.count(&telemetry::names::BACKUP_TIMESTAMP, &[], self.nodes.backup_at.load(Ordering::Relaxed));
+        if let Some(bytes) = telemetry::process::directory_bytes(&self.data_directory) {
+            page.count(&telemetry::names::DATA_DIRECTORY, &[], bytes);
+        }
         if figures.leads {
             causeway_bus::status::collect(page, &view);
         }

@@ -231,6 +231,10 @@ metrics! {
         "How long the disk took to make written entries durable.";
     PROCESS_RESIDENT_MEMORY = Gauge "causeway_process_resident_memory_bytes", "bytes", &[],
         "Physical memory that the process uses.";
+    PROCESS_OPEN_FILES = Gauge "causeway_process_open_files", "files", &[],
+        "File descriptors that the process has open, including its connections.";
+    DATA_DIRECTORY = Gauge "causeway_data_directory_bytes", "bytes", &[],
+        "Disk space that the node's data directory takes.";
     PROCESS_CPU = Counter "causeway_process_cpu_seconds_total", "seconds", &[],
         "Processor time that the process used, user and system.";
 }

@@ -1,4 +1,7 @@
-//! Memory and CPU time of this process, read from Linux. Unknown on other systems.
+//! Memory, CPU time, files and disk space of this process, read from Linux. Unknown on other systems.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 /// Ticks per second of the times in `/proc/self/stat` (proc(5): `sysconf(_SC_CLK_TCK)`), 100 on every Linux platform
 /// that Rust supports.
@@ -14,6 +17,22 @@ pub fn resident_bytes() -> Option<u64> {
 #[must_use]
 pub fn cpu_seconds() -> Option<f64> {
     parse_cpu(&std::fs::read_to_string("/proc/self/stat").ok()?)
+}
+
+/// Number of open file descriptors.
+#[must_use]
+pub fn open_files() -> Option<u64> {
+    std::fs::read_dir("/proc/self/fd").ok()?.count().try_into().ok()
+}
+
+/// Disk space of a directory in bytes, as `du` counts it. Links are not followed.
+#[must_use]
+pub fn directory_bytes(directory: &Path) -> Option<u64> {
+    let sizes = std::fs::read_dir(directory).ok()?.flatten().filter_map(|entry| match entry.metadata().ok()? {
+        found if found.is_dir() => directory_bytes(&entry.path()),
+        found => found.blocks().checked_mul(512),
+    });
+    Some(sizes.fold(0, u64::saturating_add))
 }
 
 fn parse_resident(status: &str) -> Option<u64> {
@@ -34,6 +53,18 @@ fn parse_cpu(stat: &str) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_directory_counts_its_folders_without_holes_and_links() {
+        let folder = tempfile::tempdir().unwrap();
+        let inner = folder.path().join("inner");
+        std::fs::create_dir(&inner).unwrap();
+        std::fs::write(inner.join("data"), vec![7; 1 << 20]).unwrap();
+        std::fs::File::create(inner.join("hole")).unwrap().set_len(1 << 30).unwrap();
+        std::os::unix::fs::symlink(&inner, folder.path().join("link")).unwrap();
+        assert_eq!(directory_bytes(folder.path()).unwrap() >> 20, 1);
+        assert_eq!(directory_bytes(&inner.join("none")), None);
+    }
 
     #[test]
     fn the_kernels_texts_are_read() {

@@ -109,6 +109,9 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>, options: ScrapeOpti
         membership(page, member, sources.view, sources.now);
     }
     page.add(&names::PROCESS_CPU, &[], process::cpu_seconds());
+    if let Some(files) = process::open_files() {
+        page.count(&names::PROCESS_OPEN_FILES, &[], files);
+    }
     if let Some(bytes) = process::resident_bytes() {
         page.count(&names::PROCESS_RESIDENT_MEMORY, &[], bytes);
     }

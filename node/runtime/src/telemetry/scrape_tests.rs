@@ -326,6 +326,8 @@ fn every_series_that_an_alert_counts_is_there_from_the_start() {
         names::BUS_OPEN_DEAD_LETTERS.name,
         // The node adds it: `tests/tests/system/buses/company.rs`.
         names::BACKUP_TIMESTAMP.name,
+        // The node adds it: `tests/life/src/life/churn.rs`.
+        names::DATA_DIRECTORY.name,
     ];
     let expressions = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     // Those of links too: `tests/tests/links/monitoring.rs`.
