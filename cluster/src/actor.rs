@@ -199,22 +199,13 @@ pub(crate) fn spawn(
 ) -> Result<(oneshot::Receiver<Result<Running, Error>>, Ended), Error> {
     let (opened, when_opened) = oneshot::channel();
     let (ended, when_ended) = watch::channel(None);
-    std::thread::Builder::new()
-        .name("raft".to_owned())
-        .spawn(move || {
-            let reason = run(settings, outbox, opened);
-            ended.send_replace(Some(reason));
-        })
-        .map_err(|error| Error::from(Fatal::Thread(error)))?;
+    let main = async move || drop(ended.send_replace(Some(run(settings, outbox, opened).await)));
+    causeway_host::spawn_thread("raft", main).map_err(|error| Error::from(Fatal::Thread(error)))?;
     Ok((when_opened, when_ended))
 }
 
 /// Body of the thread: opens the replica, runs the actor until it stops, closes everything, and returns the reason.
-fn run(settings: Settings, outbox: Box<dyn Outbox>, opened: oneshot::Sender<Result<Running, Error>>) -> Error {
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_time().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return refuse(opened, Fatal::Thread(error)),
-    };
+async fn run(settings: Settings, outbox: Box<dyn Outbox>, opened: oneshot::Sender<Result<Running, Error>>) -> Error {
     // The log may contain membership changes, so the voters are only known once it is applied.
     let open = || {
         let mut replica = Replica::open(&settings, outbox)?;
@@ -226,25 +217,23 @@ fn run(settings: Settings, outbox: Box<dyn Outbox>, opened: oneshot::Sender<Resu
         Ok(Err(fatal)) => return refuse(opened, fatal),
         Err(panic) => return refuse(opened, panicked(panic.as_ref())),
     };
-    tokio::task::LocalSet::new().block_on(&runtime, async move {
-        let only_voter = replica.is_only_voter();
-        // State after the first turn, consistent with the status below.
-        let first = replica.take_view().unwrap_or_default();
-        let (view, views) = watch::channel(first);
-        let (status, statuses) = watch::channel(replica.status());
-        let (ended, when_ended) = oneshot::channel();
-        let address = RaftActor::create(|context| {
-            // Not in `started`, because the address is already in use by then. Early callers would find actix's default
-            // capacity of 16 messages.
-            context.set_mailbox_capacity(settings.mailbox_length());
-            RaftActor { replica: Some(replica), settings, arrived: Vec::new(), view, status, ended: Some(ended) }
-        });
-        // If the caller stopped waiting, this drops the only address, and the actor stops.
-        let _ = opened.send(Ok(Running { address, view: views, status: statuses, only_voter }));
-        when_ended
-            .await
-            .unwrap_or_else(|_| Fatal::Panicked { reason: "the actor stopped without a reason".to_owned() }.into())
-    })
+    let only_voter = replica.is_only_voter();
+    // State after the first turn, consistent with the status below.
+    let first = replica.take_view().unwrap_or_default();
+    let (view, views) = watch::channel(first);
+    let (status, statuses) = watch::channel(replica.status());
+    let (ended, when_ended) = oneshot::channel();
+    let address = RaftActor::create(|context| {
+        // Not in `started`, because the address is already in use by then. Early callers would find actix's default
+        // capacity of 16 messages.
+        context.set_mailbox_capacity(settings.mailbox_length());
+        RaftActor { replica: Some(replica), settings, arrived: Vec::new(), view, status, ended: Some(ended) }
+    });
+    // If the caller stopped waiting, this drops the only address, and the actor stops.
+    let _ = opened.send(Ok(Running { address, view: views, status: statuses, only_voter }));
+    when_ended
+        .await
+        .unwrap_or_else(|_| Fatal::Panicked { reason: "the actor stopped without a reason".to_owned() }.into())
 }
 
 fn refuse(opened: oneshot::Sender<Result<Running, Error>>, fatal: Fatal) -> Error {

@@ -8,6 +8,11 @@ use rustix::time::{ClockId, clock_gettime};
 /// The system clock. In a virtual machine, it does not notice when the host stops the guest's clock.
 #[must_use]
 pub fn system() -> BootClock {
+    if causeway_host::simulation::is_active() {
+        // A simulation drives the clocks of the C library, which rustix bypasses.
+        let since_epoch = || std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        return BootClock::driven_by(move || BootInstant::from_nanos(0).saturating_add(since_epoch()));
+    }
     BootClock::driven_by(|| {
         // Never negative, because the clock starts at boot.
         let since_boot = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or(Duration::MAX);

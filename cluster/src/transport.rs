@@ -44,7 +44,7 @@ use std::time::Duration;
 
 use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
-use tokio::net::TcpListener;
+use causeway_host::Listener;
 use tokio::runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -111,14 +111,14 @@ impl Transport {
         }
         let endpoint = Arc::new(Endpoint::new(settings, security, me)?);
         let bind = |error: std::io::Error| Error::Bind { address, reason: error.to_string() };
-        let listener = TcpListener::bind(address).await.map_err(bind)?;
-        let address = listener.local_addr().map_err(bind)?;
+        let listener = Listener::bind(address).map_err(bind)?;
+        let (address, acceptor) = (listener.address, listener.acceptor().map_err(bind)?);
         let (stop, stopped) = watch::channel(false);
         let rejected_connections = Arc::<RejectedConnectionList>::default();
         let (served, list) = (Arc::clone(&handler), Arc::clone(&rejected_connections));
         let server = Server::new(Arc::clone(&endpoint), served, list, stopped, bulk.clone());
         let mut tasks = JoinSet::new();
-        tasks.spawn(server.run(listener));
+        tasks.spawn(server.run(acceptor));
         Ok(Self {
             endpoint,
             address,

@@ -243,17 +243,24 @@ impl Node {
         let (over, ended) = watch::channel(false);
         let (ready, started) = oneshot::channel();
         let (report, result) = oneshot::channel();
-        let main = move || {
-            let system = actix_rt::System::new();
-            let outcome = system.block_on(run(config, ready, asked));
-            // Ends the runtime and all remaining tasks before the result is reported.
-            drop(system);
+        let end = move |outcome| {
             let _ = report.send(outcome);
             over.send_replace(true);
         };
-        let spawned = thread::Builder::new().name("causeway-node".to_owned()).spawn(main);
-        // The thread is not joined: `result` arrives when its work is done.
-        drop(spawned.map_err(|error| Error::System { what: "thread", reason: error.to_string() })?);
+        if causeway_host::simulation::is_active() {
+            tokio::task::spawn_local(async move { end(run(config, ready, asked).await) });
+        } else {
+            let main = move || {
+                let system = actix_rt::System::new();
+                let outcome = system.block_on(run(config, ready, asked));
+                // Ends the runtime and all remaining tasks before the result is reported.
+                drop(system);
+                end(outcome);
+            };
+            let spawned = thread::Builder::new().name("causeway-node".to_owned()).spawn(main);
+            // The thread is not joined: `result` arrives when its work is done.
+            drop(spawned.map_err(|error| Error::System { what: "thread", reason: error.to_string() })?);
+        }
         match started.await {
             Ok(views) => Ok(Self { views, stop, ended, result }),
             Err(_) => match result.await {

@@ -53,7 +53,7 @@ impl GroupHandler {
     /// On another thread, because this one carries the heartbeats.
     async fn figures(&self, known: Option<u64>) -> Result<Answer, Error> {
         let figures = Arc::clone(&self.figures);
-        tokio::task::spawn_blocking(move || Answer::Figures(figures(known))).await.map_err(|_| Error::Stopped)
+        causeway_host::spawn_blocking(move || Answer::Figures(figures(known))).await.map_err(|_| Error::Stopped)
     }
 
     async fn try_answer(&self, from: NodeId, request: Request) -> Result<Answer, Error> {
@@ -93,7 +93,7 @@ impl GroupHandler {
             }
             Request::Share(data) => {
                 let shared_data = Arc::clone(&self.shared_data);
-                let taken = tokio::task::spawn_blocking(move || shared_data.update(&data)).await;
+                let taken = causeway_host::spawn_blocking(move || shared_data.update(&data)).await;
                 let taken = taken.unwrap_or_else(|error| Err(error.to_string()));
                 Ok(taken.map_or_else(|reason| Answer::Failed(Failure::Refused(reason)), |()| Answer::Done))
             }

@@ -19,6 +19,9 @@ pub(super) struct Threads {
 
 impl Threads {
     pub(super) fn start() -> Result<Self, Error> {
+        if causeway_host::simulation::is_active() {
+            return Ok(Self { nodes: Handle::current(), bulk: Handle::current(), runtimes: Vec::new() });
+        }
         let (nodes, bulk) = (runtime("causeway-nodes", 1)?, runtime("causeway-relay", BULK_THREADS)?);
         Ok(Self { nodes: nodes.handle().clone(), bulk: bulk.handle().clone(), runtimes: vec![nodes, bulk] })
     }

@@ -136,9 +136,18 @@ impl Settings {
     /// would force an election, each message would contain one entry, and the number of proposals would be unlimited.
     pub(crate) fn raft(&self, applied: u64) -> ::raft::Config {
         let uncommitted = u64::from(self.queue_bytes).max(MAXIMUM_APPEND_BYTES);
+        let shortest = usize::from(self.election_ticks);
+        let mut timeouts = shortest..shortest * 2;
+        if causeway_host::simulation::is_active() {
+            // raft-rs draws from a generator that no seed reaches, so each node gets a timeout of its own.
+            let own = shortest + usize::try_from(self.node.0).unwrap_or_default();
+            timeouts = own..own + 1;
+        }
         ::raft::Config {
             id: self.node.0,
             election_tick: usize::from(self.election_ticks),
+            min_election_tick: timeouts.start,
+            max_election_tick: timeouts.end,
             heartbeat_tick: usize::from(self.heartbeat_ticks),
             applied,
             max_size_per_msg: MAXIMUM_APPEND_BYTES,

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use causeway_core::ids::NodeId;
+use causeway_host::Socket;
 use tokio::io::{ReadHalf, WriteHalf, split};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::certificate::CertificateInfo;
@@ -127,7 +127,7 @@ impl Endpoint {
     /// Accepts a connection that another node opened, unless `admit` rejects it.
     pub(crate) async fn accept(
         &self,
-        tcp: TcpStream,
+        tcp: Socket,
         address: SocketAddr,
         admit: impl Fn(&Peer) -> Result<(), Refusal>,
     ) -> Result<Connection, ConnectionError> {
@@ -206,7 +206,7 @@ impl Endpoint {
     }
 }
 
-fn plain(tcp: TcpStream) -> (Stream, Option<CertificateInfo>) {
+fn plain(tcp: Socket) -> (Stream, Option<CertificateInfo>) {
     (Box::new(tcp), None)
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use tokio::net::{TcpListener, TcpStream};
+use causeway_host::{Acceptor, Socket};
 use tokio::runtime;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -90,12 +90,12 @@ impl<H: Handler> Server<H> {
     }
 
     /// Accepts connections until the transport is shut down, then waits until all of them have ended.
-    pub(crate) async fn run(self: Arc<Self>, listener: TcpListener) {
+    pub(crate) async fn run(self: Arc<Self>, mut listener: Acceptor) {
         let mut tasks = JoinSet::new();
         let mut stop = self.stop.clone();
         loop {
             let accepted = tokio::select! {
-                accepted = self.accept(&listener) => accepted,
+                accepted = self.accept(&mut listener) => accepted,
                 Some(_) = tasks.join_next() => continue,
                 _ = stop.wait_for(|stop| *stop) => break,
             };
@@ -113,13 +113,13 @@ impl<H: Handler> Server<H> {
 
     /// Waits for a free handshake slot before accepting a connection. Until then, connections wait in the kernel's
     /// backlog.
-    async fn accept(&self, listener: &TcpListener) -> std::io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
+    async fn accept(&self, listener: &mut Acceptor) -> std::io::Result<(Socket, SocketAddr, OwnedSemaphorePermit)> {
         let place = Arc::clone(&self.handshakes).acquire_owned().await.map_err(std::io::Error::other)?;
         let (tcp, address) = listener.accept().await?;
         Ok((tcp, address, place))
     }
 
-    async fn serve(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, place: OwnedSemaphorePermit) {
+    async fn serve(self: Arc<Self>, tcp: Socket, from: SocketAddr, place: OwnedSemaphorePermit) {
         let seat = Arc::clone(&self.connections).try_acquire_owned().ok();
         let admit = |peer: &_| match seat {
             Some(_) => self.handler.admit(peer),

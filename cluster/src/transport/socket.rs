@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use causeway_host::{Socket, simulation};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, lookup_host};
@@ -31,7 +32,7 @@ pub(crate) async fn connect(
     address: &str,
     loopback_only: bool,
     settings: &Settings,
-) -> Result<(TcpStream, SocketAddr), ConnectionError> {
+) -> Result<(Socket, SocketAddr), ConnectionError> {
     let unreachable = |reason: String| ConnectionError::Unreachable { address: address.to_owned(), reason };
     let found = lookup_host(address).await.map_err(|error| unreachable(error.to_string()))?;
     connect_to_any(found.collect(), unreachable, loopback_only, settings).await
@@ -44,7 +45,7 @@ async fn connect_to_any(
     unreachable: impl Fn(String) -> ConnectionError,
     loopback_only: bool,
     settings: &Settings,
-) -> Result<(TcpStream, SocketAddr), ConnectionError> {
+) -> Result<(Socket, SocketAddr), ConnectionError> {
     let share = settings.handshake_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let mut last = unreachable("the host name has no address".to_owned());
     for (position, address) in (1_usize..).zip(&addresses) {
@@ -62,18 +63,23 @@ async fn connect_to_any(
     Err(last)
 }
 
-async fn open(address: SocketAddr, settings: &Settings) -> io::Result<TcpStream> {
+async fn open(address: SocketAddr, settings: &Settings) -> io::Result<Socket> {
+    if let Some(stream) = simulation::connect(&address.to_string()) {
+        return stream.map(Socket::Simulated);
+    }
     let stream = TcpStream::connect(address).await?;
     // If nobody listens on a local port, the kernel may select this very port as the local one, and connect the socket
     // to itself.
     if stream.local_addr()? == stream.peer_addr()? {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    configure(&stream, settings)?;
-    Ok(stream)
+    let socket = Socket::Tcp(stream);
+    configure(&socket, settings)?;
+    Ok(socket)
 }
 
-pub(crate) fn configure(stream: &TcpStream, settings: &Settings) -> io::Result<()> {
+pub(crate) fn configure(socket: &Socket, settings: &Settings) -> io::Result<()> {
+    let Some(stream) = socket.tcp() else { return Ok(()) };
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     let every = settings.ping_every.max(SHORTEST_KEEPALIVE);
@@ -126,7 +132,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (stream, _) = connect(&address, true, &Settings::default()).await.unwrap();
-        let socket = SockRef::from(&stream);
+        let socket = SockRef::from(stream.tcp().unwrap());
         assert!(socket.tcp_nodelay().unwrap() && socket.keepalive().unwrap());
         assert_eq!(socket.tcp_user_timeout().unwrap(), Some(Settings::default().dead_after * 2));
         assert_eq!(socket.tcp_keepalive_time().unwrap(), Settings::default().dead_after);

@@ -10,6 +10,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
 use causeway_core::name::Name;
+use causeway_host::Socket;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
@@ -18,7 +19,6 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, DigitallySignedStruct, Error as RustlsError, RootCertStore, ServerConfig, SignatureScheme};
-use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::{CertificateInfo, CertificateProblem, certificate_name, server_name};
@@ -95,7 +95,7 @@ impl Tls {
     /// Performs the handshake as the client.
     pub(crate) async fn connect(
         &self,
-        tcp: TcpStream,
+        tcp: Socket,
         to: Option<&Name>,
     ) -> Result<(Stream, CertificateInfo), ConnectionError> {
         let active = self.active();
@@ -112,7 +112,7 @@ impl Tls {
     }
 
     /// Performs the handshake as the server.
-    pub(crate) async fn accept(&self, tcp: TcpStream) -> Result<(Stream, CertificateInfo), ConnectionError> {
+    pub(crate) async fn accept(&self, tcp: Socket) -> Result<(Stream, CertificateInfo), ConnectionError> {
         let active = self.active();
         match active.acceptor.accept(tcp).into_fallible().await {
             Ok(stream) => {

@@ -9,14 +9,17 @@ mod error_pages;
 mod page;
 #[cfg(test)]
 pub(crate) mod router_tests;
+#[cfg(feature = "simulation")]
+mod simulated;
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use actix_web::dev::ServerHandle;
+use actix_web::body::MessageBody;
+use actix_web::dev::{ServerHandle, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::http::KeepAlive;
 use actix_web::middleware::from_fn;
 use actix_web::web::{Data, ServiceConfig};
@@ -25,6 +28,7 @@ use causeway_api::status::StatusQuery;
 use causeway_cluster::transport::TlsFileError;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
+use causeway_host::Listener;
 use causeway_replication::clock;
 use causeway_runtime::status::survey::survey;
 use causeway_runtime::tasks::sharing::repeat_gently;
@@ -92,7 +96,8 @@ impl Error {
 pub struct AdminServer {
     /// Address of the server, including the port chosen for port 0.
     pub address: SocketAddr,
-    handle: ServerHandle,
+    /// `None` in a simulation.
+    handle: Option<ServerHandle>,
     looks: Arc<Snapshots>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -102,7 +107,9 @@ impl AdminServer {
     pub async fn stop(&self) {
         // Ends the responses of `/v1/watch`, which would otherwise last forever.
         self.looks.end();
-        self.handle.stop(true).await;
+        if let Some(handle) = &self.handle {
+            handle.stop(true).await;
+        }
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
             let joined = tokio::task::spawn_blocking(move || thread.join()).await;
@@ -116,8 +123,7 @@ impl AdminServer {
 /// Socket reserved for the API. Clients that connect wait until [`start`].
 #[derive(Debug)]
 pub struct Bound {
-    listener: TcpListener,
-    address: SocketAddr,
+    listener: Listener,
     certificate: Option<Certificate>,
 }
 
@@ -133,12 +139,13 @@ pub fn bind(section: &HttpSection) -> Result<Bound, Error> {
     }
     let certificate = tls.as_ref().map(Certificate::load).transpose()?;
     let failed = |source| Error::Bind { address: listen, source };
-    let listener = TcpListener::bind(listen).map_err(failed)?;
+    let listener = Listener::bind(listen).map_err(failed)?;
     // Connections inherit this option: the kernel closes those whose data is not acknowledged.
     let unread = u32::try_from(UNREAD.as_millis()).unwrap_or(u32::MAX);
-    set_tcp_user_timeout(&listener, unread).map_err(|error| failed(error.into()))?;
-    let address = listener.local_addr().map_err(failed)?;
-    Ok(Bound { listener, address, certificate })
+    if let Some(tcp) = &listener.tcp {
+        set_tcp_user_timeout(tcp, unread).map_err(|error| failed(error.into()))?;
+    }
+    Ok(Bound { listener, certificate })
 }
 
 /// Starts the API.
@@ -146,29 +153,22 @@ pub fn bind(section: &HttpSection) -> Result<Bound, Error> {
 /// # Errors
 /// [`Error`] if the listener is unusable or no thread can be started.
 pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<AdminServer, Error> {
-    let Bound { listener, address, certificate } = bound;
+    #[cfg(feature = "simulation")]
+    if causeway_host::simulation::is_active() {
+        return simulated::start(context, &bound.listener, tasks);
+    }
+    let Bound { listener: Listener { address, tcp }, certificate } = bound;
+    let listener = tcp.ok_or_else(|| Error::Bind { address, source: io::ErrorKind::Unsupported.into() })?;
     let tls = certificate.map(Certificate::into_server).transpose();
     let tls = tls.map_err(|error| Error::Thread(format!("it speaks no TLS: {error}")))?;
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let tasks = tasks.clone();
     let run = move || {
         actix_web::rt::System::new().block_on(async move {
-            let site = Data::new(AppState::new(context));
-            let looks = Arc::clone(&site.looks);
-            tasks.keep(table::STATUS_WATCH, {
-                let site = site.clone();
-                move || keep_looking(site.clone())
-            });
-            let factory = move || {
-                App::new()
-                    .configure(|config| routes(config, &site))
-                    .wrap(from_fn(access::require_token))
-                    .wrap(from_fn(guard::protect))
-                    .wrap(from_fn(language::translate))
-                    .wrap(from_fn(connections::shed))
-            };
+            let state = start_state(context, &tasks);
+            let looks = Arc::clone(&state.looks);
             let limit = connections::Limit::new();
-            let server = HttpServer::new(factory)
+            let server = HttpServer::new(move || application(&state))
                 .workers(WORKERS)
                 .max_connections(limit.0.div_ceil(WORKERS))
                 .on_connect(move |connection, data| {
@@ -207,7 +207,35 @@ pub fn start(context: AdminContext, bound: Bound, tasks: &Tasks) -> Result<Admin
     let thread = thread.map_err(|error| Error::Thread(error.to_string()))?;
     let started = receiver.recv().map_err(|_| Error::Thread("it ended at once".to_owned()))?;
     let (handle, looks) = started.map_err(|source| Error::Bind { address, source })?;
-    Ok(AdminServer { address, handle, looks, thread: Mutex::new(Some(thread)) })
+    Ok(AdminServer { address, handle: Some(handle), looks, thread: Mutex::new(Some(thread)) })
+}
+
+/// Creates the state of the handlers, and starts the task that keeps it current.
+fn start_state(context: AdminContext, tasks: &Tasks) -> Data<AppState> {
+    let state = Data::new(AppState::new(context));
+    let watched = state.clone();
+    tasks.keep(table::STATUS_WATCH, move || keep_looking(watched.clone()));
+    state
+}
+
+/// All routes behind their middleware.
+fn application(
+    state: &Data<AppState>,
+) -> App<
+    impl ServiceFactory<
+        ServiceRequest,
+        Config = (),
+        Response = ServiceResponse<impl MessageBody + use<>>,
+        Error = actix_web::Error,
+        InitError = (),
+    > + use<>,
+> {
+    App::new()
+        .configure(|config| routes(config, state))
+        .wrap(from_fn(access::require_token))
+        .wrap(from_fn(guard::protect))
+        .wrap(from_fn(language::translate))
+        .wrap(from_fn(connections::shed))
 }
 
 /// Adds all routes. Also used by tests.

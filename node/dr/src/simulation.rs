@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use causeway_cluster::sim::run_seeds;
-use causeway_rocketmq::simulation::set_network;
+use causeway_host::simulation::set_network;
 use tokio::task::LocalSet;
 
 /// Minimum number of seeds, and the time per processor in which more are run.

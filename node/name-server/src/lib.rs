@@ -32,7 +32,7 @@ use std::net::SocketAddr;
 
 use causeway_core::name::Name;
 
-pub use listener::{bind, serve};
+pub use listener::serve;
 pub use node::Node;
 
 /// The section `[name_server]` of the configuration.

@@ -1,13 +1,13 @@
 //! Accepts clients, on a thread of its own: they are not authenticated, and must not delay the node's lease.
 
 use std::io;
-use std::net::TcpListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use causeway_host::{Listener, spawn_thread};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
@@ -25,43 +25,25 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between two lists of the clients, and two looks at the links.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Binds the address.
-///
-/// # Errors
-/// The error of the system, for example if the port is in use.
-pub fn bind(settings: &NameServerSettings) -> io::Result<TcpListener> {
-    let listener = TcpListener::bind(settings.listen)?;
-    listener.set_nonblocking(true)?;
-    Ok(listener)
-}
-
 /// Serves clients until it is dropped. Returns only after a failure.
-pub async fn serve(listener: Arc<TcpListener>, settings: NameServerSettings, node: Node) {
-    let (mut ended, end) = oneshot::channel();
-    let run = move || {
-        let work = async {
-            tokio::select! {
-                failed = accept(&listener, settings, node) => failed,
-                () = ended.closed() => Ok(()),
-            }
-        };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let result = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, work));
-        let _ = ended.send(result);
+pub async fn serve(listener: Arc<Listener>, settings: NameServerSettings, node: Node) {
+    let (_alive, dropped) = oneshot::channel::<()>();
+    let run = async move || {
+        tokio::select! {
+            failed = accept(&listener, settings, node) => failed,
+            _ = dropped => Ok(()),
+        }
     };
-    let result = match std::thread::Builder::new().name("name-server".to_owned()).spawn(run) {
-        Ok(_) => end.await.unwrap_or_else(|gone| Err(io::Error::other(gone))),
-        Err(error) => Err(error),
-    };
+    let result = async { spawn_thread("name-server", run)?.await.map_err(io::Error::other)? }.await;
     if let Err(error) = result {
         tracing::error!(%error, "the name server failed");
     }
 }
 
-async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node) -> io::Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener.try_clone()?)?;
+async fn accept(listener: &Listener, settings: NameServerSettings, node: Node) -> io::Result<()> {
+    let (bound, mut acceptor) = (listener.address, listener.acceptor()?);
     let NameServerSettings { instance, addresses, maximum_connections, .. } = settings;
-    tracing::info!(address = %listener.local_addr()?, %instance, "the name server listens");
+    tracing::info!(address = %bound, %instance, "the name server listens");
     let board = Arc::clone(&node.board);
     let router = Rc::new(Router::new(Connected::new(node, instance.clone()), instance));
     let reported = Rc::clone(&router);
@@ -81,7 +63,7 @@ async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node
         }
     };
     loop {
-        let (socket, address) = match listener.accept().await {
+        let (socket, address) = match acceptor.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 warn(&error);
@@ -93,8 +75,8 @@ async fn accept(listener: &TcpListener, settings: NameServerSettings, node: Node
         let (router, addresses) = (Rc::clone(&router), Rc::clone(&addresses));
         spawn_local(async move {
             let served = async {
-                socket.set_nodelay(true)?;
-                let own = [socket.local_addr()?.to_string()];
+                let local = socket.tcp().map(|tcp| tcp.set_nodelay(true).and_then(|()| tcp.local_addr()));
+                let own = [local.unwrap_or(Ok(bound))?.to_string()];
                 let addresses = if addresses.is_empty() { own.as_slice() } else { addresses.as_slice() };
                 connection::serve(socket, Client::new(address), &router, addresses).await
             };

@@ -29,8 +29,6 @@ mod session;
 mod sessions;
 pub mod settings;
 mod shared_request;
-#[cfg(feature = "simulation")]
-pub mod simulation;
 mod socket;
 pub mod stub;
 pub mod tls;

@@ -5,7 +5,6 @@
 //! kernel has not delivered. Neither half is ever shut down in order, because that would deliver such bytes after the
 //! owner gave up.
 
-use std::fmt::Debug;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,8 +13,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use causeway_host::simulation::{self, Stream};
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadHalf, WriteHalf, split};
+use tokio::io::{AsyncReadExt as _, AsyncWrite, ReadHalf, WriteHalf, split};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::error::Elapsed;
@@ -50,12 +50,8 @@ pub(crate) struct Connection {
 pub(crate) enum Transport {
     Plain(TcpStream),
     /// TLS, or a connection of a simulation.
-    Layered(Box<dyn Layer>),
+    Layered(Box<dyn Stream>),
 }
-
-pub(crate) trait Layer: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Layer for T {}
 
 impl Connection {
     /// Returns both halves and the time that limits held the connection back.
@@ -89,7 +85,7 @@ pub(crate) struct ReadSide {
 
 enum Reads {
     Plain(OwnedReadHalf),
-    Layered(ReadHalf<Box<dyn Layer>>),
+    Layered(ReadHalf<Box<dyn Stream>>),
 }
 
 /// Write half.
@@ -100,7 +96,7 @@ pub(crate) struct WriteSide {
 
 enum Writes {
     Plain(QuietWriteHalf),
-    Layered(WriteHalf<Box<dyn Layer>>),
+    Layered(WriteHalf<Box<dyn Stream>>),
 }
 
 /// Write half that does not send FIN when dropped, unlike tokio's.
@@ -117,11 +113,10 @@ impl Drop for QuietWriteHalf {
 /// Connects to `address` (`host:port`) over the first network path that works.
 pub(crate) async fn connect(address: &str, options: &SocketOptions) -> Result<Connection, Error> {
     let target = options.network.mapped_address(address);
-    #[cfg(feature = "simulation")]
-    if let Some(stream) = crate::simulation::connect(address) {
+    if let Some(stream) = simulation::connect(address) {
         let admission = options.network.admit(&target, options.connect_timeout).await?;
         return Ok(Connection {
-            transport: Transport::Layered(Box::new(stream?)),
+            transport: Transport::Layered(stream.map_err(|error| Error::unreachable(address, error))?),
             admission,
             first_answer: FirstAnswer::default(),
         });

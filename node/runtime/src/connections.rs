@@ -285,7 +285,7 @@ impl ClientPool {
             return Ok(client);
         }
         let (instances, wanted, network) = (Arc::clone(self), name.clone(), network.cloned());
-        let made = tokio::task::spawn_blocking(move || {
+        let made = causeway_host::spawn_blocking(move || {
             instances.client_for(InstanceRoute { instance: &wanted, network: network.as_ref() }, purpose, thread)
         });
         match made.await {

@@ -388,6 +388,9 @@ async fn end(arbiter: Arbiter) {
 /// Starts one thread for every two cores, within bounds. A thread copies more than half a million messages of 1 KiB per
 /// second, far more than brokers on such a machine accept. With fewer threads, a thread has to be woken less often.
 fn arbiters(maximum: usize) -> Result<Vec<Arbiter>, Error> {
+    if causeway_host::simulation::is_active() {
+        return Ok(Vec::new());
+    }
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let arbiter = |_| Arbiter::try_new();
     let started: Result<Vec<_>, _> = (0..cores.div_ceil(2).min(maximum)).map(arbiter).collect();

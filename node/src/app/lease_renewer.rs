@@ -10,9 +10,8 @@ use causeway_cluster::{Error, Group, LeaseGrant, clock};
 use causeway_replication::lease::{Lease, LeaseKeeper, MARGIN};
 use causeway_runtime::debounce::Debounce;
 use causeway_runtime::tasks::{Tasks, table};
-use tokio::runtime::Builder;
 use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// Interval between requests while none succeeds.
@@ -94,17 +93,15 @@ async fn hold(
 /// false if that thread has failed.
 async fn renew_until(stop: &mut watch::Receiver<bool>, group: Group, keeper: Arc<Mutex<LeaseKeeper>>) -> bool {
     let (pulse, mut pulses) = watch::channel(Instant::now());
-    let mut renewing = spawn_blocking(move || {
-        let (mut keeper, last_pulse) = (keeper.blocking_lock(), pulses.clone());
-        Builder::new_current_thread().enable_time().build().map(|runtime| {
-            runtime.block_on(async {
-                tokio::select! {
-                    _ = pulses.wait_for(|_| false) => {}
-                    () = renew(&group, &mut keeper, last_pulse) => {}
-                }
-            })
-        })
+    let renewing = causeway_host::spawn_thread("lease", async move || {
+        let (mut keeper, last_pulse) = (keeper.lock().await, pulses.clone());
+        tokio::select! {
+            biased;
+            _ = pulses.wait_for(|_| false) => {}
+            () = renew(&group, &mut keeper, last_pulse) => {}
+        }
     });
+    let Ok(mut renewing) = renewing else { return false };
     loop {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return true,

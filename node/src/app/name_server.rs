@@ -1,9 +1,9 @@
 //! Starts the name server for applications, if the configuration has one.
 
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use causeway_host::Listener;
 use causeway_name_server::{NameServerSettings, Node};
 use causeway_runtime::tasks::table;
 
@@ -11,11 +11,11 @@ use crate::app::background::Background;
 use crate::app::{Error, serve_routes};
 use crate::config::NodeConfig;
 
-pub(super) struct Bound(Arc<TcpListener>, NameServerSettings);
+pub(super) struct Bound(Arc<Listener>, NameServerSettings);
 
 pub(super) fn bind(config: &NodeConfig) -> Result<Option<Bound>, Error> {
     let Some(settings) = &config.name_server else { return Ok(None) };
-    match causeway_name_server::bind(settings) {
+    match Listener::bind(settings.listen) {
         Ok(listener) => Ok(Some(Bound(Arc::new(listener), settings.clone()))),
         Err(source) => Err(Error::NameServer { address: settings.listen, source }),
     }

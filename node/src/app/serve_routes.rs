@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use causeway_core::audit::{Change, Request};
 use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_host::spawn_blocking;
 use causeway_runtime::proposer::Proposer;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::app::background::Background;

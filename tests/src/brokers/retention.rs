@@ -10,10 +10,10 @@ use causeway_rocketmq::wire::code::request::SEND_MESSAGE_V2;
 
 use super::admin::Admin;
 use super::settings::ClusterSettings;
-use crate::measure::raw;
 
 const FILE_BYTES: usize = 4 << 20;
 const CLEAN_INTERVAL: Duration = Duration::from_millis(200);
+const SYSTEM_BUSY: i64 = 2;
 const CLEAN_EXPIRED_CONSUMEQUEUE: i32 = 306;
 
 impl ClusterSettings {
@@ -38,11 +38,14 @@ impl Admin<'_> {
             let is_used = |file: &PathBuf| std::fs::read(file).unwrap().iter().take(4).any(|byte| *byte != 0);
             BTreeSet::from_iter(files.filter(is_used))
         };
-        let (files, mut line) = (used(), raw::connect(&broker.address()));
         // Links and assessments leave out the topic with the broker's name.
-        let header = raw::header(SEND_MESSAGE_V2, broker.name(), 0, 1, "", false);
+        let values = ["LOAD", broker.name(), "TBW102", "4", "0", "0", "1", "0", "", "0"];
+        let (files, fields) =
+            (used(), Vec::from_iter(["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"].into_iter().zip(values)));
         while used().last() == files.last() {
-            raw::send(&mut line, &header, &vec![0; FILE_BYTES / 4]);
+            let answer =
+                self.remote.call(&broker.address(), SEND_MESSAGE_V2, &fields, &vec![0; FILE_BYTES / 4]).unwrap();
+            assert!([0, SYSTEM_BUSY].contains(&answer.code), "{}", answer.remark);
         }
         files
     }

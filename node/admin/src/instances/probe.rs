@@ -137,7 +137,7 @@ pub(crate) async fn settings_of(instances: &Arc<ClientPool>, spec: &InstanceSpec
         ..row(FindingKind::Reachable, "settings", Verdict::Failed, message)
     };
     let (instances, spec) = (Arc::clone(instances), spec.clone());
-    match tokio::task::spawn_blocking(move || instances.settings(&spec, ReadFrom::Master)).await {
+    match causeway_host::spawn_blocking(move || instances.settings(&spec, ReadFrom::Master)).await {
         Ok(Ok(settings)) => Ok(settings),
         Ok(Err(error)) => Err(failed(Some(ErrorBody::new(error.code(), error.to_string(), None)), error.to_string())),
         Err(error) => Err(failed(None, format!("they cannot be read: {error}"))),
@@ -151,7 +151,7 @@ pub(crate) async fn settings_of(instances: &Arc<ClientPool>, spec: &InstanceSpec
 pub(crate) async fn client_of(instances: &Arc<ClientPool>, spec: InstanceSpec) -> Result<Client, connections::Error> {
     let (instances, name) = (Arc::clone(instances), spec.name.clone());
     let made =
-        tokio::task::spawn_blocking(move || instances.unregistered(&spec, ReadFrom::SlaveWhenMasterIsGone)).await;
+        causeway_host::spawn_blocking(move || instances.unregistered(&spec, ReadFrom::SlaveWhenMasterIsGone)).await;
     made.unwrap_or_else(|error| {
         Err(connections::Error::Settings {
             instance: name,

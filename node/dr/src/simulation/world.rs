@@ -16,8 +16,8 @@ use causeway_core::operation::{OperationCommand, OperationKind, OperationStep};
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use causeway_core::topic::{Endpoint, QueueId};
+use causeway_host::simulation::{Incoming, Network, Stream, set_network};
 use causeway_replication::lease::Lease;
-use causeway_rocketmq::simulation::set_network;
 use causeway_rocketmq::wire::frame::{self, Frame, Serialization};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::connections::settings::ConnectionSettings;
@@ -278,6 +278,16 @@ fn is_busy(link: &Link) -> bool {
     link.operation.is_some() || link.unopened().is_some()
 }
 
+impl Network for Shared {
+    fn connect(&self, address: &str) -> std::io::Result<Box<dyn Stream>> {
+        Ok(Box::new(connect(self, address).ok_or(std::io::ErrorKind::ConnectionRefused)?))
+    }
+
+    fn listen(&self, _: std::net::SocketAddr) -> Incoming {
+        unreachable!("drivers only connect")
+    }
+}
+
 fn connect(world: &Shared, address: &str) -> Option<DuplexStream> {
     let at = name(address.split('.').nth(1)?);
     let server = BROKERS.into_iter().chain(NAME_SERVERS).find(|server| address.starts_with(server))?;
@@ -339,7 +349,7 @@ async fn node(proposer: Shared, me: NodeId, instances: Arc<ClientPool>) {
 pub(super) async fn run(seed: u64) -> Vec<String> {
     let (shared, folder) = (Shared(Arc::new(Mutex::new(World::new(seed)))), tempfile::tempdir().unwrap());
     let (network, names) = (shared.clone(), [name("qingdao"), name("hohhot")]);
-    set_network(Some(Box::new(move |address| connect(&network, address))));
+    set_network(Some(std::rc::Rc::new(network)));
     let secrets = Arc::new(SecretStore::open(folder.path()).unwrap());
     let pool = || pool(&shared, &secrets);
     let start = |me| spawn_local(node(shared.clone(), me, pool()));

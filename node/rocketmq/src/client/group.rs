@@ -186,11 +186,8 @@ impl Client {
         self.ask_master_named(broker, request::DELETE_SUBSCRIPTIONGROUP, fields).await?;
         if self.broker_lacks(broker, Capability::DeletesOffsets).await? {
             for left in self.committed_offsets(broker).await?.into_iter().filter(|left| left.group == group) {
-                let mut fields =
-                    queue_fields(&Queue { topic: left.topic.into(), broker: broker.into(), id: left.queue });
-                fields.push("consumerGroup", group);
-                fields.push("commitOffset", -1);
-                self.ask_master_named(broker, request::UPDATE_CONSUMER_OFFSET, fields).await?;
+                let queue = Queue { topic: left.topic.into(), broker: broker.into(), id: left.queue };
+                self.write_offset_by_name(&queue, group, -1).await?;
             }
         }
         Ok(())
@@ -220,10 +217,13 @@ impl Client {
     /// The last writer wins: a running consumer of the group will overwrite the offset. A broker that reset the offset
     /// shortly before acknowledges the write but ignores it, so read it back.
     pub async fn write_group_offset(&self, queue: &Queue, group: &str, offset: i64) -> Result<(), Error> {
-        let mut fields = queue_fields(queue);
-        fields.push("consumerGroup", group);
-        fields.push("commitOffset", offset);
-        self.ask_master(queue, request::UPDATE_CONSUMER_OFFSET, fields).await.map(drop)
+        self.ask_master(queue, request::UPDATE_CONSUMER_OFFSET, offset_fields(queue, group, offset)).await.map(drop)
+    }
+
+    /// The same for a topic that may have no route.
+    pub async fn write_offset_by_name(&self, queue: &Queue, group: &str, offset: i64) -> Result<(), Error> {
+        let fields = offset_fields(queue, group, offset);
+        self.ask_master_named(&queue.broker, request::UPDATE_CONSUMER_OFFSET, fields).await.map(drop)
     }
 
     /// Like [`Client::write_group_offset`], and verifies the offset by reading it back.
@@ -232,6 +232,13 @@ impl Client {
         let found = self.group_offset(queue, group).await?;
         if found == Some(offset) { Ok(()) } else { Err(Error::NotApplied { written: offset, found }) }
     }
+}
+
+fn offset_fields(queue: &Queue, group: &str, offset: i64) -> Fields {
+    let mut fields = queue_fields(queue);
+    fields.push("consumerGroup", group);
+    fields.push("commitOffset", offset);
+    fields
 }
 
 /// Removes the attribute that a broker refused, or all if its remark names none. Returns their names; `None` if fewer

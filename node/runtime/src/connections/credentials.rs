@@ -172,7 +172,7 @@ impl CredentialKeeper {
             // The registration may have changed in the meantime.
             let Some(source) = self.source(&held) else { return };
             let (secrets, name, asked) = (Arc::clone(&self.secrets), held.instance.clone(), source.clone());
-            let found = tokio::task::spawn_blocking(move || look(&secrets, &name, &asked)).await;
+            let found = causeway_host::spawn_blocking(move || look(&secrets, &name, &asked)).await;
             last = Instant::now();
             // A panic has already been logged. Try again.
             let Ok(found) = found else { continue };

@@ -169,7 +169,7 @@ impl<S: Source> Following<S> {
         let (raw, left_out) = (writer.bytes(), writer.left_out());
         let compression = self.packer.choose(raw);
         let (message, is_packed) = if compression != Compression::Off && raw > LONG_WORK {
-            let packing = tokio::task::spawn_blocking(move || writer.finish(answered, bounds, compression));
+            let packing = causeway_host::spawn_blocking(move || writer.finish(answered, bounds, compression));
             packing.await.map_err(|_| Over)?
         } else {
             writer.finish(answered, bounds, compression)

@@ -63,7 +63,7 @@ impl<P: Proposer> KeyKeeper<P> {
             return;
         }
         let forgotten = self.old(now);
-        let found = tokio::task::spawn_blocking(move || find(&store, &view, leads, &forgotten)).await;
+        let found = causeway_host::spawn_blocking(move || find(&store, &view, leads, &forgotten)).await;
         let failure = match found.map_err(|error| error.to_string()) {
             Ok(Ok(Found { anew, unneeded })) => {
                 self.unneeded.retain(|key, _| unneeded.contains(key));

@@ -31,6 +31,9 @@ fn stretched(interval: Duration, took: Duration) -> Duration {
 /// Polls a future on another thread until this one is dropped. Its timers and connections stay with the caller's
 /// runtime, and its panic becomes the caller's.
 pub async fn on_own_thread<F: Future<Output = ()>>(make: impl FnOnce() -> F + Send + 'static) {
+    if causeway_host::simulation::is_active() {
+        return Box::pin(make()).await;
+    }
     let (_alive, dropped) = oneshot::channel::<()>();
     let polling = spawn_blocking(move || {
         Handle::current().block_on(async {

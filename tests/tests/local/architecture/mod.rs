@@ -36,12 +36,13 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
 /// stands lower; there are no circles.
 const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ("cluster/core", &[]),
+    ("cluster/host", &[]),
     ("cluster/protobuf", &[]),
     ("cluster/raft-proto", &[]),
     ("storage", &["core"]),
-    ("cluster", &["core", "storage"]),
+    ("cluster", &["core", "host", "storage"]),
     ("node/rules", &["core"]),
-    ("node/rocketmq", &[]),
+    ("node/rocketmq", &["host"]),
     ("node/rocketmq-grpc", &["rocketmq"]),
     ("node/otlp", &[]),
     ("node/texts", &[]),
@@ -51,10 +52,10 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ("node/secrets", &["core"]),
     (
         "node/runtime",
-        &["api", "cluster", "core", "otlp", "replication", "rocketmq", "rocketmq-grpc", "rules", "secrets"],
+        &["api", "cluster", "core", "host", "otlp", "replication", "rocketmq", "rocketmq-grpc", "rules", "secrets"],
     ),
     ("node/dr", &["api", "cluster", "core", "replication", "rocketmq", "runtime"]),
-    ("node/name-server", &["core", "replication", "rocketmq", "runtime"]),
+    ("node/name-server", &["core", "host", "replication", "rocketmq", "runtime"]),
     ("node/targets", &["core", "rocketmq", "rules"]),
     ("node/bus", &["api", "core", "replication", "rocketmq", "rules", "runtime", "targets"]),
     (
@@ -66,6 +67,7 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
             "cluster",
             "core",
             "dr",
+            "host",
             "replication",
             "rocketmq",
             "rocketmq-grpc",
@@ -219,7 +221,8 @@ fn nobody_depends_on_the_tests_or_on_a_version_of_its_own() {
     {
         for line in read(path).lines() {
             let is_dependency = line.contains('=') && !line.starts_with(['#', '[']);
-            if is_dependency && line.starts_with("causeway-tests") && path != "tests/bench/Cargo.toml" {
+            let is_test_program = path == "tests/bench/Cargo.toml" || path == "tests/life/Cargo.toml";
+            if is_dependency && line.starts_with("causeway-tests") && !is_test_program {
                 findings.push(format!("{path} depends on the tests"));
             }
             if line.contains("version = \"") && line.contains('{') {

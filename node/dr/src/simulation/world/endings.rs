@@ -33,7 +33,7 @@ impl Case {
     async fn run(self, secrets: &Arc<SecretStore>) {
         let shared = Shared(Arc::new(Mutex::new(World::new(1))));
         let (network, flowing) = (shared.clone(), shared.clone());
-        set_network(Some(Box::new(move |address| connect(&network, address))));
+        set_network(Some(std::rc::Rc::new(network)));
         spawn_local(node(shared.clone(), NodeId(1), pool(&shared, secrets)));
         spawn_local(async move {
             loop {

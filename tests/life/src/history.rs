@@ -1,0 +1,166 @@
+//! A history: a setup and its steps. It is drawn from a seed, and saved as text.
+//!
+//! ```text
+//! seed 7 star old-primary
+//! expire standby +10
+//! switchover first 12 +0
+//! ```
+//!
+//! A step names its act, the arguments, and the seconds until the next one.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use causeway_cluster::sim::Random;
+use clap::ValueEnum;
+
+use crate::act::{Act, Argument, name_of};
+
+/// Differences from the simplest setup: one link between two instances of 5.5 with two masters each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Feature {
+    /// The first instance runs 4.9.
+    OldPrimary,
+    /// The second one does.
+    OldStandby,
+    Star,
+    Chain,
+    Passwords,
+    Delayed,
+    Bus,
+    Rule,
+    /// Only in the simulated world.
+    SlowLines,
+}
+
+/// How many setups of a thousand have each feature.
+const FEATURES: [(Feature, u64); 9] = [
+    (Feature::OldPrimary, 600),
+    (Feature::OldStandby, 250),
+    (Feature::Star, 120),
+    (Feature::Chain, 80),
+    (Feature::Passwords, 150),
+    (Feature::Delayed, 100),
+    (Feature::Bus, 150),
+    (Feature::Rule, 100),
+    (Feature::SlowLines, 300),
+];
+
+/// Seconds between steps: less and more than a round of offsets, a lease, and a search for queues.
+const PAUSES: [u64; 8] = [0, 0, 1, 1, 3, 3, 10, 35];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Setup {
+    /// Determines all random numbers of simulated nodes.
+    pub(crate) seed: u64,
+    pub(crate) features: BTreeSet<Feature>,
+}
+
+impl Setup {
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// True if an instance runs 4.9.
+    pub(crate) fn is_old(&self, instance: usize) -> bool {
+        [Feature::OldPrimary, Feature::OldStandby].get(instance).is_some_and(|feature| self.has(*feature))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) act: Act,
+    /// For each argument of the act, the index of its value.
+    pub(crate) values: Vec<usize>,
+    pub(crate) pause: u64,
+}
+
+impl Step {
+    /// Index of an argument's value; 0 if the act has no such argument.
+    pub(crate) fn index(&self, wanted: Argument) -> usize {
+        self.act.arguments().iter().position(|argument| *argument == wanted).map_or(0, |at| self.values[at])
+    }
+
+    pub(crate) fn value(&self, wanted: Argument) -> &'static str {
+        wanted.values()[self.index(wanted)]
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.value(Argument::Count).parse().unwrap()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct History {
+    pub(crate) setup: Setup,
+    pub(crate) steps: Vec<Step>,
+}
+
+impl History {
+    /// Draws a history of these acts; of any if there are none.
+    ///
+    /// Each seed leaves out about half of all acts, so that the others meet more often ("swarm testing").
+    pub(crate) fn draw(seed: u64, only: &[Act]) -> Self {
+        let mut random = Random::new(seed);
+        let features = FEATURES.iter().filter(|(_, often)| random.chance(*often)).map(|(feature, _)| *feature);
+        let setup = Setup { seed, features: features.collect() };
+        let is_drawn =
+            |act: &&Act| if only.is_empty() { act.weight() > 4 || random.chance(500) } else { only.contains(act) };
+        let acts = Vec::from_iter(Act::ALL.iter().filter(is_drawn).flat_map(|act| vec![*act; act.weight()]));
+        let mut sequels = Vec::new();
+        let steps = (0..random.within(8..20)).map(|_| {
+            let act = sequels.pop_if(|_| random.chance(400)).or_else(|| random.pick(&acts)).unwrap();
+            sequels.extend(random.pick(act.sequels()).filter(|_| only.is_empty()));
+            // Favours the first value, so that steps concern the same topic and group.
+            let value =
+                |argument: &Argument| random.draw() as usize % (argument.values().len() + 1) % argument.values().len();
+            Step { act, values: act.arguments().iter().map(value).collect(), pause: random.pick(&PAUSES).unwrap() }
+        });
+        Self { setup, steps: steps.collect() }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}", self.act)?;
+        self.act.arguments().iter().try_for_each(|argument| write!(out, " {}", self.value(*argument)))?;
+        write!(out, " +{}", self.pause)
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "seed {}", self.setup.seed)?;
+        self.setup.features.iter().try_for_each(|feature| write!(out, " {}", name_of(feature)))?;
+        self.steps.iter().try_for_each(|step| write!(out, "\n{step}"))
+    }
+}
+
+impl FromStr for Step {
+    type Err = String;
+
+    fn from_str(line: &str) -> Result<Self, String> {
+        let mut words = line.split_whitespace();
+        let act = <Act as ValueEnum>::from_str(words.next().unwrap_or_default(), false)?;
+        let value = |argument: &Argument| {
+            let (word, values) = (words.next(), argument.values());
+            values.iter().position(|value| Some(*value) == word).ok_or(format!("`{line}` needs one of {values:?}"))
+        };
+        let values = act.arguments().iter().map(value).collect::<Result<_, _>>()?;
+        let pause = words.next().and_then(|word| word.parse().ok()).ok_or(format!("`{line}` needs +SECONDS"))?;
+        Ok(Self { act, values, pause })
+    }
+}
+
+impl FromStr for History {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let mut words = lines.next().and_then(|line| line.strip_prefix("seed")).unwrap_or_default().split_whitespace();
+        let seed = words.next().and_then(|word| word.parse().ok()).ok_or("a history begins with `seed NUMBER`")?;
+        let features = words.map(|word| ValueEnum::from_str(word, false)).collect::<Result<_, _>>()?;
+        Ok(Self { setup: Setup { seed, features }, steps: lines.map(str::parse).collect::<Result<_, _>>()? })
+    }
+}

@@ -1,0 +1,174 @@
+//! Changes of topics, as `mqadmin` makes them, and retention.
+
+use causeway_rocketmq::wire::code::request;
+
+use super::Life;
+use super::producer::writable;
+use crate::act::{Act, TOPICS};
+use crate::ledger::Ids;
+use crate::outcome::Checked;
+use crate::wire::{CLEAN_EXPIRED_QUEUES, frame};
+use crate::world::BrokerChange;
+
+/// Read queues, write queues and permission of a topic at a broker.
+pub(super) type Shape = [u64; 3];
+
+impl Life {
+    pub(super) async fn shape(&mut self, broker: &str, topic: &str) -> Option<Shape> {
+        let table = self.admin.topics(broker).await;
+        let settings = table.get(topic)?;
+        Some(["readQueueNums", "writeQueueNums", "perm"].map(|name| settings[name].as_u64().unwrap()))
+    }
+
+    pub(super) async fn put_topic(&mut self, broker: &str, topic: &str, [read, write, permission]: Shape) {
+        let update = frame!(
+            request::UPDATE_AND_CREATE_TOPIC,
+            topic = topic,
+            defaultTopic = "TBW102",
+            readQueueNums = read,
+            writeQueueNums = write,
+            perm = permission,
+            topicFilterType = "SINGLE_TAG",
+            topicSysFlag = 0,
+            order = false,
+        );
+        self.admin.expect(broker, update).await;
+    }
+
+    /// Changes a topic at the brokers that have it. Returns true if anything changed.
+    pub(super) async fn reshape(&mut self, topic: &str, at: usize, change: impl Fn(Shape) -> Shape) -> bool {
+        let mut has_changed = false;
+        for address in self.addresses(at) {
+            if let Some(shape) = self.shape(&address, topic).await.filter(|shape| change(*shape) != *shape) {
+                self.put_topic(&address, topic, change(shape)).await;
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
+    /// The instances whose own name servers give producers a queue.
+    pub(super) async fn open_at(&mut self, topic: &'static str) -> Vec<usize> {
+        let mut open = Vec::new();
+        for at in self.links.instances() {
+            let request = frame!(request::GET_ROUTEINFO_BY_TOPIC, topic = topic);
+            let route = self.admin.ask(&self.instances[at].addresses.name_server, request).await;
+            open.extend(route.is_some_and(|route| !writable(&route, topic).is_empty()).then_some(at));
+        }
+        open
+    }
+
+    /// Creates this topic at its primary, or another one if it exists.
+    pub(super) async fn create_topic(&mut self, topic: &'static str) -> bool {
+        let Some(topic) = [topic].into_iter().chain(TOPICS).find(|topic| !self.topics.contains(topic)) else {
+            return false;
+        };
+        let (at, queues) = (self.links.primary_of(topic), if topic == TOPICS[0] { 2 } else { 1 });
+        if !self.is_whole(at) {
+            return false;
+        }
+        for address in self.addresses(at) {
+            let [read, ..] = self.shape(&address, topic).await.unwrap_or([queues; 3]);
+            self.put_topic(&address, topic, [read, read, 6]).await;
+        }
+        self.clear_old_offsets(at).await;
+        self.set_excluded(topic, false).await;
+        if self.links.0.iter().any(|link| link.is_moving()) {
+            self.may_miss_topics = true;
+            self.unsettle();
+        }
+        self.topics.insert(topic)
+    }
+
+    /// Owners create the topics that their primary has lost, and that no advice has brought back.
+    pub(super) async fn recreate_lost_topics(&mut self) -> Checked {
+        self.observe().await?;
+        for topic in self.topics.clone() {
+            let mut brokers = self.ledger.instances[self.links.primary_of(topic)].brokers.iter();
+            if !brokers.any(|contents| contents.contains_key(&(topic, 0))) {
+                self.topics.remove(topic);
+                self.create_topic(topic).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Brokers keep offsets beyond the end of a queue that begins again. Groups that consume there would skip messages
+    /// without Causeway too, so their administrator resets them.
+    pub(super) async fn clear_old_offsets(&mut self, at: usize) {
+        let groups =
+            self.ledger.groups.iter().filter(|(group, account)| [account.home, self.primary_for(group)].contains(&at));
+        let groups = Vec::from_iter(groups.map(|(group, _)| *group));
+        for queue in self.queues(at, &TOPICS).await {
+            let end = self.admin.bound(&queue, request::GET_MAX_OFFSET).await;
+            for group in &groups {
+                if self.admin.committed(&queue, group).await > Some(end) {
+                    self.admin.commit(&queue, group, end).await;
+                }
+            }
+        }
+    }
+
+    pub(super) async fn grow_topic(&mut self, topic: &'static str, at: usize) -> bool {
+        self.is_whole(at) && self.reshape(topic, at, |[read, _, permission]| [read + 1, read + 1, permission]).await
+    }
+
+    /// First for producers, then for consumers.
+    pub(super) async fn shrink_topic(&mut self, topic: &'static str, at: usize) -> Checked<bool> {
+        let fewer = |[read, write, permission]: Shape| [read, (write - 1).max(1), permission];
+        if !self.is_whole(at) || !self.reshape(topic, at, fewer).await {
+            return Ok(false);
+        }
+        self.pass(self.producer.seconds_until_due().max(7)).await?;
+        self.observe().await?;
+        let before = self.ledger.instances[at].present.clone();
+        self.reshape(topic, at, |[_, write, permission]| [write, write, permission]).await;
+        self.observe().await?;
+        // The broker keeps them, and shows them beside their new copies if the topic grows again.
+        self.ledger.exempt.extend(&before - &self.ledger.instances[at].present);
+        self.unsettle();
+        Ok(true)
+    }
+
+    pub(super) async fn delete_topic(&mut self, topic: &'static str, instances: &[usize]) -> Checked<bool> {
+        let ends_it = instances.contains(&self.links.primary_of(topic));
+        let is_last = ends_it && self.topics.len() == 1;
+        if !self.topics.contains(topic) || is_last || !instances.iter().all(|at| self.is_whole(*at)) {
+            return Ok(false);
+        }
+        for &at in instances {
+            self.remove_topic(topic, at).await;
+            self.forget_offsets(at, &[topic]);
+            self.ledger.give_up(&self.ledger.waiting_at(at));
+        }
+        if ends_it {
+            self.topics.remove(topic);
+            self.ledger.give_up(&self.ledger.ids(|_, message| message.topic == topic));
+        }
+        self.observe().await.map(|()| true)
+    }
+
+    pub(super) async fn remove_topic(&mut self, topic: &str, at: usize) {
+        for address in self.addresses(at) {
+            self.admin.expect(&address, frame!(request::DELETE_TOPIC_IN_BROKER, topic = topic)).await;
+        }
+        let name_server = &self.instances[at].addresses.name_server;
+        self.admin.expect(name_server, frame!(request::DELETE_TOPIC_IN_NAMESRV, topic = topic)).await;
+    }
+
+    pub(super) async fn retain(&mut self, at: usize, act: Act) -> bool {
+        let waiting = if act == Act::Expire { self.ledger.waiting_at(at) } else { Ids::new() };
+        self.ledger.give_up(&waiting);
+        for broker in self.running(at) {
+            match act {
+                Act::CloseFiles => self.world.change_broker(at, broker, BrokerChange::CloseFiles).await,
+                Act::Expire => self.world.change_broker(at, broker, BrokerChange::Expire).await,
+                _ => _ = self.admin.expect(&self.world.broker_address(at, broker), frame!(CLEAN_EXPIRED_QUEUES)).await,
+            }
+        }
+        if act == Act::CleanExpiredQueues {
+            self.clear_old_offsets(at).await;
+        }
+        !self.running(at).is_empty()
+    }
+}

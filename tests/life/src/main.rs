@@ -1,0 +1,214 @@
+//! Finds faults by living through random histories of a cluster. `docs/architecture/histories.md` is its manual.
+//!
+//! ```text
+//!   seed -> history -> life --HTTP API, RocketMQ's protocol--> world: simulated or real
+//!              ^         '--> ledger -> outcome
+//!              '------------- search: shrinks
+//! ```
+
+mod act;
+mod api;
+mod growth;
+mod history;
+mod ledger;
+mod life;
+mod outcome;
+mod real;
+mod search;
+mod simulated;
+mod store;
+mod wire;
+mod world;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use clap::builder::RangedU64ValueParser;
+use clap::{Args, Parser};
+use tempfile::TempDir;
+
+use crate::act::Act;
+use crate::history::{Feature, History, Setup};
+use crate::outcome::Outcome;
+use crate::search::{Marks, attempt, in_parallel, shrink};
+use crate::simulated::Defect;
+use crate::world::World;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Test a cluster with random histories. Exits with 1 if a checker fails.
+#[derive(Parser)]
+enum Command {
+    /// Draw histories from seeds, and print those that fail
+    Search {
+        #[arg(long, default_value_t = 1)]
+        first: u64,
+        #[arg(long, default_value_t = 100)]
+        seeds: u64,
+        /// Start no history after this time
+        #[arg(long)]
+        seconds: Option<u64>,
+        /// Draw only these acts
+        #[arg(long, value_delimiter = ',', hide_possible_values = true)]
+        acts: Vec<Act>,
+        #[command(flatten)]
+        batch: Batch,
+    },
+    /// Run saved histories, and print those that fail
+    Check {
+        files: Vec<PathBuf>,
+        #[command(flatten)]
+        batch: Batch,
+    },
+    /// Run one saved history, and print its log
+    Replay {
+        file: PathBuf,
+        /// Filter of the log. `broker=trace` adds the requests to simulated brokers, `api=trace` the API's answers
+        #[arg(long, default_value = "warn,causeway_life=info,causeway_dr=info")]
+        log: String,
+        /// Print the outcome as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        place: Where,
+    },
+    /// Create and delete topics, groups and clients, and check that the nodes do not grow
+    Churn {
+        #[arg(long, default_value_t = 10, value_parser = RangedU64ValueParser::<usize>::new().range(2..))]
+        rounds: usize,
+        /// Topics of each round
+        #[arg(long, default_value_t = 300)]
+        topics: usize,
+        #[command(flatten)]
+        place: Where,
+    },
+    /// Write entries to a data directory, and check that it does not grow
+    Store {
+        #[arg(long, default_value_t = 10_000_000)]
+        entries: usize,
+    },
+}
+
+#[derive(Args, Clone, Copy)]
+struct Where {
+    /// Use Apache's brokers, and the binary of CAUSEWAY_BINARY or the one beside this program
+    #[arg(long)]
+    real: bool,
+    /// Inject a defect into the simulated world
+    #[arg(long, conflicts_with = "real")]
+    defect: Option<Defect>,
+}
+
+#[derive(Args)]
+struct Batch {
+    /// Shrink each history that fails
+    #[arg(long)]
+    shrink: bool,
+    /// Save each history that fails in this folder
+    #[arg(long)]
+    save: Option<PathBuf>,
+    /// List the pairs of acts that did not take place
+    #[arg(long)]
+    pairs: bool,
+    /// Histories at a time; by default one for each core
+    #[arg(long)]
+    jobs: Option<usize>,
+    #[command(flatten)]
+    place: Where,
+}
+
+fn main() -> ExitCode {
+    let has_passed = match Command::parse() {
+        Command::Search { first, seeds, seconds, acts, batch } => {
+            let began = Instant::now();
+            let seeds =
+                (first..first + seeds).take_while(|_| seconds.is_none_or(|limit| began.elapsed().as_secs() < limit));
+            batch.run(seeds.map(|seed| (seed.to_string(), History::draw(seed, &acts))))
+        }
+        Command::Check { files, batch } => {
+            batch.run(files.iter().map(|file| (file.file_stem().unwrap().display().to_string(), read(file))))
+        }
+        Command::Store { entries } => store::run(entries),
+        Command::Churn { rounds, topics, place } => {
+            let setup = Setup { seed: 1, features: [Feature::OldPrimary].into() };
+            place.run(setup.clone(), move |world| life::churn::run(world, setup, rounds, topics)).0
+        }
+        Command::Replay { file, log, json, place } => {
+            tracing_subscriber::fmt().with_env_filter(log).with_ansi(false).with_target(false).init();
+            let outcome = replay(read(&file), place);
+            match &outcome.violation {
+                _ if json => println!("{}", serde_json::json!(outcome)),
+                Some(violation) => println!("{violation}"),
+                None => println!("no checker failed"),
+            }
+            outcome.violation.is_none()
+        }
+    };
+    ExitCode::from(u8::from(!has_passed))
+}
+
+fn read(file: &Path) -> History {
+    let history = fs::read_to_string(file).map_err(|error| error.to_string()).and_then(|text| text.parse());
+    history.unwrap_or_else(|error| {
+        eprintln!("{}: {error}", file.display());
+        std::process::exit(2)
+    })
+}
+
+fn replay(history: History, place: Where) -> Outcome {
+    let (mut outcome, folder) = place.run(history.setup.clone(), |world| life::live(world, history));
+    if let Some((violation, folder)) = outcome.violation.as_mut().zip(folder) {
+        violation.detail += &format!(" (logs: {})", folder.keep().display());
+    }
+    outcome
+}
+
+impl Where {
+    /// Also returns the folder of real nodes.
+    fn run<F>(
+        self,
+        setup: Setup,
+        main: impl FnOnce(Box<dyn World>) -> F + Send + 'static,
+    ) -> (F::Output, Option<TempDir>)
+    where
+        F: Future<Output: Send> + 'static,
+    {
+        if !self.real {
+            return (simulated::run(setup, self.defect, main), None);
+        }
+        let folder = tempfile::Builder::new().prefix("causeway-life-").tempdir().unwrap();
+        (real::run(setup, folder.path(), main), Some(folder))
+    }
+}
+
+impl Batch {
+    /// Returns true if all histories pass.
+    fn run(&self, histories: impl Iterator<Item = (String, History)> + Send) -> bool {
+        let (began, tally) = (Instant::now(), Mutex::new((0, 0, Marks::default())));
+        let jobs = self.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+        in_parallel(histories, jobs, |(name, history)| {
+            let Outcome { marks, violation } = attempt(&history, self.place);
+            {
+                let (all, failed, marked) = &mut *tally.lock().unwrap();
+                (*all, *failed) = (*all + 1, *failed + usize::from(violation.is_some()));
+                marked.add(&marks);
+            }
+            let Some(violation) = violation else { return };
+            let (history, violation) =
+                if self.shrink { shrink(history, &marks, violation, self.place) } else { (history, violation) };
+            let text = format!("# {name}: {violation}\n{history}\n");
+            println!("{text}");
+            if let Some(folder) = &self.save {
+                fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(format!("{name}.txt")), text)).unwrap();
+            }
+        });
+        let (all, failed, marks) = tally.into_inner().unwrap();
+        println!("{failed} of {all} histories failed, in {} s", began.elapsed().as_secs());
+        marks.print(self.pairs);
+        failed == 0
+    }
+}

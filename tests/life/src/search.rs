@@ -1,0 +1,105 @@
+//! Runs many histories, each in a process of its own, and shrinks those that fail.
+
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+use std::sync::Mutex;
+
+use crate::Where;
+use crate::act::{Act, name_of};
+use crate::history::History;
+use crate::outcome::{Checker, Outcome, Violation};
+
+/// Seconds after which a history counts as hanging, in the simulated and in the real world.
+const TIMEOUTS: [&str; 2] = ["300", "3600"];
+
+pub(crate) fn attempt(history: &History, place: Where) -> Outcome {
+    let mut command = Command::new("timeout");
+    // Not by its path, which a build can replace meanwhile.
+    command.args([TIMEOUTS[usize::from(place.real)], &format!("/proc/{}/exe", std::process::id())]);
+    command.args(["replay", "/dev/stdin", "--json", "--log=off"]).args(place.real.then_some("--real"));
+    command.args(place.defect.map(|defect| format!("--defect={}", name_of(&defect))));
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(history.to_string().as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    // A node survives the panic of most of its tasks.
+    let panic = errors.find("panicked at").map(|at| Vec::from_iter(errors[at..].lines().take(2)).join(" "));
+    serde_json::from_slice(&output.stdout).ok().filter(|_| panic.is_none()).unwrap_or_else(|| Outcome {
+        marks: history.steps.iter().map(|step| step.act).enumerate().collect(),
+        violation: Some(Violation { checker: Checker::Crash, detail: panic.unwrap_or(output.status.to_string()) }),
+    })
+}
+
+/// Works on all items with so many threads.
+pub(crate) fn in_parallel<T>(items: impl Iterator<Item = T> + Send, jobs: usize, work: impl Fn(T) + Sync) {
+    let items = Mutex::new(items);
+    std::thread::scope(|scope| {
+        for _ in 0..jobs {
+            scope.spawn(|| std::iter::from_fn(|| items.lock().unwrap().next()).for_each(&work));
+        }
+    });
+}
+
+/// Removes features and steps for as long as the same checker fails.
+pub(crate) fn shrink(
+    mut history: History,
+    marks: &[(usize, Act)],
+    mut violation: Violation,
+    place: Where,
+) -> (History, Violation) {
+    let mut keep = |history: &mut History, change: &dyn Fn(&mut History)| {
+        let mut smaller = history.clone();
+        change(&mut smaller);
+        let found = (smaller != *history).then(|| attempt(&smaller, place).violation).flatten();
+        if let Some(found) = found.filter(|found| found.checker == violation.checker) {
+            (*history, violation) = (smaller, found);
+        }
+    };
+    keep(&mut history, &|all| all.steps = marks.iter().map(|(index, _)| all.steps[*index].clone()).collect());
+    keep(&mut history, &|smaller| smaller.setup.features.clear());
+    for length in [3, 1] {
+        for start in (0..history.steps.len()).step_by(length).rev() {
+            keep(&mut history, &|smaller| drop(smaller.steps.drain(start..smaller.steps.len().min(start + length))));
+        }
+    }
+    for feature in history.setup.features.clone() {
+        keep(&mut history, &|smaller| _ = smaller.setup.features.remove(&feature));
+    }
+    (history, violation)
+}
+
+/// Acts that have taken place, and pairs of which the first has taken place before the second in one history.
+#[derive(Default)]
+pub(crate) struct Marks {
+    acts: BTreeSet<Act>,
+    pairs: BTreeSet<(Act, Act)>,
+}
+
+impl Marks {
+    pub(crate) fn add(&mut self, marks: &[(usize, Act)]) {
+        for (position, (_, act)) in marks.iter().enumerate() {
+            self.acts.insert(*act);
+            self.pairs.extend(marks[..position].iter().map(|(_, earlier)| (*earlier, *act)));
+        }
+    }
+
+    pub(crate) fn print(&self, lists_pairs: bool) {
+        let all = Act::ALL.len();
+        println!(
+            "{} of {all} acts and {} of {} ordered pairs took place",
+            self.acts.len(),
+            self.pairs.len(),
+            all * all
+        );
+        let missing = |has: &dyn Fn(Act) -> bool| {
+            Vec::from_iter(Act::ALL.iter().filter(|act| !has(**act)).map(name_of)).join(" ")
+        };
+        if self.acts.len() < all {
+            println!("never: {}", missing(&|act| self.acts.contains(&act)));
+        }
+        for first in self.acts.iter().filter(|_| lists_pairs) {
+            println!("never after {first}: {}", missing(&|second| self.pairs.contains(&(*first, second))));
+        }
+    }
+}
