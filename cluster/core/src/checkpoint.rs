@@ -39,8 +39,11 @@ pub struct Checkpoint {
     /// Incarnation of the target queue that `target_next` refers to.
     pub target_incarnation: Incarnation,
     /// Fingerprint of the source record at `source_next - 1`, to detect that the source was rolled back or re-created.
-    /// None before the first record was read.
+    /// Zero if that record has expired; none if it was not read.
     pub fingerprint: Option<u64>,
     /// Latest copy known to be durable. None before the first.
     pub last_copy: Option<LastCopy>,
 }
+
+/// Fingerprint of a record that retention has removed. Any record in its place belongs to a queue that began again.
+pub const EXPIRED: u64 = 0;

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use causeway_core::checkpoint::EXPIRED;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Fault;
 use causeway_rocketmq::wire::record::Record;
@@ -64,6 +65,12 @@ pub(crate) async fn check<Q: Queue>(
 ) -> Result<(Option<Fault>, (bool, u64)), RequestError> {
     let read = queue.read(boundary.offset, 1, Duration::ZERO).await?;
     Ok((judge(&read, boundary)?, read.answered()))
+}
+
+/// Fingerprint for a checkpoint at the offset after this one, from a read of it.
+pub(crate) fn fingerprint_at(read: &Read, offset: i64) -> Option<u64> {
+    let record = read.records.first().filter(|record| record.queue_offset == offset);
+    record.map(Record::fingerprint).or((!read.from_slave && offset < read.bounds.minimum).then_some(EXPIRED))
 }
 
 /// A slave that lags says nothing about the queue.

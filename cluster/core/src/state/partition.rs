@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Entry, State};
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::{Checkpoint, EXPIRED};
 use crate::command::NewPartition;
 use crate::delivery::{
     ErrorsTolerance, MAXIMUM_PARKED, MAXIMUM_PARKED_IN_CLUSTER, MAXIMUM_PARKED_REASON, ParkedRecord,
@@ -185,6 +185,7 @@ impl State {
         resolution: Resolution,
         at: Timestamp,
     ) -> Result<Outcome, Refusal> {
+        let marks_expired = self.has_deadlines();
         let partition = self.partition_mut(id)?;
         let Some(raised) = partition.fault.clone() else {
             return Err(Refusal::NotFaulted(id.to_string()));
@@ -194,7 +195,13 @@ impl State {
         }
         match resolution {
             Resolution::Retry => {}
-            Resolution::Skip => skip(partition, &raised.fault)?,
+            Resolution::Skip => {
+                skip(partition, &raised.fault)?;
+                let has_expired = marks_expired && matches!(raised.fault, Fault::SourceExpired { .. });
+                if let Some(checkpoint) = partition.checkpoint.as_mut().filter(|_| has_expired) {
+                    checkpoint.fingerprint = Some(EXPIRED);
+                }
+            }
             Resolution::Restart { start } => {
                 partition.start = start;
                 partition.source_incarnation = partition.source_incarnation.next();

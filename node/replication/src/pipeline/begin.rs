@@ -1,6 +1,7 @@
 //! Prepares a run, and commits the start position of a partition that has no checkpoint yet.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use causeway_core::checkpoint::Checkpoint;
 use causeway_core::delivery::Delivery;
@@ -9,6 +10,7 @@ use causeway_core::topic::Endpoint;
 use causeway_rules::event::Names;
 
 use crate::PartitionJob;
+use crate::boundary::fingerprint_at;
 use crate::condition::Condition;
 use crate::exit::PartitionExit;
 use crate::pipeline::tracing_sends::message_tracer;
@@ -158,6 +160,13 @@ async fn first_checkpoint<S: Source, K: Sink>(
             Err(other) => return Err(other),
         }
     };
+    let (before, mut fingerprint) = (place.source_next.saturating_sub(1), None);
+    // It may be a damaged record that an operator has passed.
+    if before >= 0
+        && let Ok(read) = job.stop.unless_stopped(Box::pin(source.read(before, 1, Duration::ZERO))).await?
+    {
+        fingerprint = fingerprint_at(&read, before);
+    }
     let checkpoint = Checkpoint {
         epoch: job.partition.epoch,
         rule_version: job.rule_version,
@@ -165,7 +174,7 @@ async fn first_checkpoint<S: Source, K: Sink>(
         target_next: place.target_next,
         source_incarnation: job.partition.source_incarnation,
         target_incarnation: job.partition.target_incarnation,
-        fingerprint: None,
+        fingerprint,
         last_copy: place.last_copy,
     };
     job.progress.store(checkpoint.clone());

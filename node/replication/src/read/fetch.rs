@@ -164,6 +164,8 @@ pub(crate) async fn fetch<S: Source>(
         let failure = match attempt(&reading, &mut place).await {
             Ok(fetched) => return Ok(fetched),
             Err(Setback::Suspect(fault)) => {
+                // A queue that has begun again can outgrow its old length before the next attempt.
+                place.trusted &= !matches!(fault, Fault::SourceRolledBack { .. });
                 if let Some(fault) = doubts.add(fault, place.next, settings.confirmations) {
                     return Err(PartitionExit::Fault(fault));
                 }

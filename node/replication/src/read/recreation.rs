@@ -2,7 +2,7 @@
 //!
 //! A broker holds a pull at the end of a queue until that offset exists. If the topic is created again meanwhile and
 //! outgrows its old length, the pull returns messages of the new queue, and nothing in the response shows it. The last
-//! record that was read does: another one is in its place.
+//! record that was read does: another one is in its place, also if it had expired.
 //!
 //! Reading it again after every pull would double the requests. But the commit log must have grown by the rest of the
 //! old queue and the beginning of the new one, which are at least as many records as the old queue had. So it is read
@@ -11,9 +11,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use causeway_core::checkpoint::EXPIRED;
 use causeway_core::error_code::ErrorCode;
 use causeway_rocketmq::wire::record::Record;
 
+use crate::boundary::fingerprint_at;
 use crate::ports::{Bounds, Queue, Read, Source};
 use crate::request_error::RequestError;
 
@@ -97,7 +99,12 @@ impl<S: Source> RecreationGuard<S> {
 impl<S: Source> Queue for RecreationGuard<S> {
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         let read = self.source.read(offset, maximum_messages, wait).await?;
-        let Some(first) = read.records.first() else { return Ok(read) };
+        let Some(first) = read.records.first() else {
+            if fingerprint_at(&read, offset) == Some(EXPIRED) {
+                *self.last() = Some(LastRead { offset, fingerprint: EXPIRED, position: 0, end: 0 });
+            }
+            return Ok(read);
+        };
         let before = *self.last();
         let before = before.filter(|before| before.leaves_room_before(first));
         if let Some(before) = before.or_else(|| jumps_within(&read).then(|| LastRead::at(first, &read))) {

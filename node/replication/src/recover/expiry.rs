@@ -32,14 +32,14 @@ pub async fn expired_copies(
 /// Source offsets that a comparison left out, and that a target queue with this minimum no longer has.
 #[must_use]
 pub fn expired_twins(partition: &Partition, queue: &QueueId, minimum: i64) -> Vec<Range<i64>> {
-    let Some(overlap) = partition.overlap().filter(|_| minimum > 0) else { return Vec::new() };
+    let Some(overlap) = partition.overlap() else { return Vec::new() };
     let spans = overlap.spans.iter().filter(|span| span.queue == *queue && span.target.start < minimum);
     let twins = spans.map(|span| {
         let (source, target) = (&span.source, &span.target);
         let is_whole = source.end - source.start == target.end - target.start;
         source.start..source.end - if is_whole { (target.end - minimum).max(0) } else { 0 }
     });
-    // These had expired before the comparison.
+    // These had expired before the comparison. Their queue may have begun again at 0 since.
     let earlier = 0..overlap.spans.iter().map(|span| span.source.start).fold(overlap.compared.start, i64::min);
     twins.chain((partition.target == *queue).then_some(earlier)).filter(|range| !range.is_empty()).collect()
 }
