@@ -126,7 +126,7 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         }
         Command::Site(command) => site::describe(view, command),
         Command::Bus(command) => bus::describe(view, command),
-        Command::Recovery(RecoveryCommand::Refill { link }) => {
+        Command::Recovery(RecoveryCommand::Refill { link } | RecoveryCommand::RefillWithout { link, .. }) => {
             AuditedChange::new("link.refill", link, Value::Null, Value::Null)
         }
         Command::Recovery(RecoveryCommand::Replace { instance, by }) => {

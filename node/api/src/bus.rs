@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::change::is_default;
 
 /// Begins the topic of a bus that names none.
-const TOPIC_PREFIX: &str = "CAUSEWAY_BUS_";
+pub const TOPIC_PREFIX: &str = "CAUSEWAY_BUS_";
 /// Part of a bus's name that its topic repeats, in bytes.
 const TOPIC_NAME_BYTES: usize = 80;
 

@@ -1,4 +1,4 @@
-//! Notices topics that were deleted or created again, and streams that copy into retired queues.
+//! Notices deleted groups, topics that were deleted or created again, and streams that copy into retired queues.
 //!
 //! | a topic of a one-way link is | result |
 //! |---|---|
@@ -16,18 +16,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use causeway_api::bus;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, StreamId, Timestamp};
-use causeway_core::link::{ChoreCommand, DeletedTopic, Direction, Link};
+use causeway_core::link::{ChoreCommand, DeletedTopic, Direction, Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
+use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::Endpoint;
 use causeway_replication::clock;
-use causeway_replication::overlap::loss::expected;
+use causeway_replication::overlap::loss::{Expected, expected};
 use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::Purpose;
@@ -40,6 +42,7 @@ use crate::context::Context;
 use crate::links::liveness::REQUEST_TIMEOUT;
 use crate::links::routes::{Tables, read_table};
 use crate::links::{CONCURRENCY, client_with_masters, rounds};
+use crate::offsets::leftovers::{clamp_offsets, deleted_groups};
 
 /// Time between two rounds. Most only read memory.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -47,8 +50,14 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Every so many rounds, one asks the instances without a new suspicion.
 const FULL_ROUND: u32 = 5;
 
+/// Every so many rounds, one looks for deleted groups.
+const GROUP_ROUND: u32 = 60;
+
 /// Time after which a copy is made again. An operator may be deleting the topic at both instances.
 const REFILL_AFTER: Duration = Duration::from_secs(20);
+
+/// Time after which a comparison may be waiting for a deleted topic, in ms.
+const SLOW_COMPARISON: i64 = 20_000;
 
 /// Time for which uncopied messages of a topic are shown after its copy is gone too, in ms.
 const SHOWN_FOR: i64 = 86_400_000;
@@ -97,11 +106,21 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             for stream in streams.filter(|stream| view.needs_retarget(link, stream)) {
                 self.commit(ChoreCommand::Retarget { stream: stream.id }).await;
             }
+            self.retarget_delayed().await;
         }
         self.read_figures(memory);
         // From the second round on, so that messages in flight have arrived.
         if memory.suspects.values().any(|rounds| *rounds > 1 && (is_full || *rounds <= FULL_ROUND)) {
             self.note_deleted(memory).await;
+        }
+        if memory.round % GROUP_ROUND == GROUP_ROUND - 1
+            && !link.homes.is_empty()
+            && !view.is_comparing(link)
+            && link.operation.is_none()
+            && let Ok(Ok(groups)) = timeout(REQUEST_TIMEOUT, deleted_groups(&self.context.instances, view, link)).await
+            && !groups.is_empty()
+        {
+            self.commit(ChoreCommand::ForgetGroups { link: link.id, groups }).await;
         }
         if is_full && !link.is_moving() {
             self.review_deleted().await;
@@ -110,6 +129,27 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             {
                 tracing::debug!(link = %link.spec.name, why, "failed to look for deleted topics at the standby");
             }
+        }
+    }
+
+    /// Replaces the streams that copy delayed messages to a retired broker. No opposite stream reads their topics.
+    async fn retarget_delayed(&self) {
+        let (view, link, at) = (self.view, self.link, self.link.standby());
+        let delayed = |from| view.streams_from(&link.spec.name, from).filter(|stream| stream.keeps_delayed());
+        if delayed(&link.primary).next().is_none() || link.is_moving() {
+            return;
+        }
+        let read = delayed(at).flat_map(|stream| view.partitions_of(stream.id));
+        let retired = read.filter(|(_, partition)| matches!(partition.queue.phase, QueuePhase::Retired(_)));
+        let retired = &BTreeSet::from_iter(retired.map(|(id, partition)| partition.source_broker(id)))
+            - &view.brokers_of_link(link, at);
+        let is_stranded =
+            |stream: &&Stream| open_partitions(view, stream).any(|(_, part)| retired.contains(&*part.target.broker));
+        let streams = Vec::from_iter(delayed(&link.primary).filter(is_stranded).map(|stream| stream.id));
+        if !streams.is_empty() {
+            let loss = RecoveryCommand::NoteLoss { instance: at.clone(), streams };
+            let is_committed = self.proposer.propose(Command::Recovery(loss)).await.is_ok();
+            tracing::info!(link = %link.spec.name, ?retired, is_committed, "delayed messages are copied to other brokers");
         }
     }
 
@@ -154,6 +194,10 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             // A refill right after the deletion leaves a stream that waits for its queues.
             is_suspect |= stream.comparing_since().is_some_and(|since| Some(since) == self.link.extensions.refilled_at)
                 && self.context.board.stream(stream.id).is_some_and(|now| now.code == Some(ErrorCode::TopicMissing));
+            // No partition runs, so none would tell.
+            is_suspect |=
+                stream.comparing_since().is_some_and(|since| clock::now().0.saturating_sub(since.0) > SLOW_COMPARISON)
+                    && self.view.partitions_of(stream.id).next().is_some();
             self.context.board.visit(stream.id, |id, figures| {
                 // Name servers can keep the route of a topic that was deleted only at its brokers.
                 is_suspect |= figures.condition.state == RunState::Blocked
@@ -223,7 +267,12 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
     async fn has_its_store(&self, broker: &str, memory: &Memory) -> Option<bool> {
         let others = self.outgoing().filter(|stream| !memory.suspects.contains_key(&stream.id));
         let queues = others.flat_map(|stream| expected(self.view, stream, &self.link.primary));
-        let longest = queues.filter(|known| known.queue.broker == broker).max_by_key(|known| known.end)?;
+        // Buses and their targets create their topics again.
+        let is_proof = |known: &Expected<'_>| {
+            self.view.readers.is_empty() || (known.end > 0 && !known.topic.topic.contains(bus::TOPIC_PREFIX))
+        };
+        let longest =
+            queues.filter(|known| known.queue.broker == broker && is_proof(known)).max_by_key(|known| known.end)?;
         let losses = Losses::among(&self.context.instances, vec![longest], &self.link.primary).await;
         Some(losses.is_ok_and(|losses| losses.streams.is_empty()))
     }
@@ -236,7 +285,15 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             (at, self.tables(at, deleted().map(|(topic, _)| view.topic_at(link, topic, at).topic)).await)
         });
         let sides = join_all(sides).await;
-        let is_complete = sides.iter().all(|(at, tables)| self.is_complete(at, tables));
+        let mut is_complete = sides.iter().all(|(at, tables)| self.is_complete(at, tables));
+        let ends = |topic| sides.iter().map(move |(at, tables)| (view.topic_at(link, topic, at).topic, tables));
+        let forgotten = Vec::from_iter(
+            deleted().filter(|(topic, _)| is_complete && ends(topic).all(|(name, tables)| !has(tables, &name))),
+        );
+        for at in link.ends() {
+            let topics = forgotten.iter().map(|(topic, _)| view.topic_at(link, topic, at).topic).collect();
+            is_complete &= clamp_offsets(&self.context.instances, link, at, &topics).await.is_ok();
+        }
         for (topic, gone) in deleted() {
             let (mut exists, mut used_at) = (false, None);
             for (at, tables) in &sides {

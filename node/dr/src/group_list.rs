@@ -125,6 +125,9 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
             known.recorded = known.recorded.saturating_add(queues);
         }
         for (place, look) in comparison.groups.into_iter().filter(|(place, _)| is_synced(place)) {
+            if look.failure.is_some() && link.extensions.deleted.contains_key(&place.topic) {
+                continue;
+            }
             let known = groups.entry(place.group).or_default();
             if link.is_closed(way.0) {
                 known.ahead = known.ahead.saturating_add(ahead(&look));
@@ -234,7 +237,9 @@ fn shown(
     let home = homes().find(|home| *home == link.standby()).or_else(|| homes().next()).cloned();
     let standings = || looks.iter().flat_map(|look| &look.standings);
     let repeated = standings().map(|standing| {
-        let behind = standing.reached.saturating_sub(standing.found?);
+        // The link writes no offset in a queue that gets no copies, until the group has passed a message of it.
+        let needs_none = standing.consumed.is_empty() && standing.reached == 0;
+        let behind = standing.reached.saturating_sub(standing.found.or(needs_none.then_some(0))?);
         Some(u64::try_from(behind).unwrap_or(0))
     });
     let repeated = repeated.chain(looks.iter().map(|look| Some(look.refilled)));
@@ -301,6 +306,9 @@ mod tests {
         let none = GroupRemarks::default();
         let repeated = |found| shown(&link, "g".to_owned(), look(found), (&none, &[])).repeated_messages;
         assert_eq!([repeated(&[Some(7), Some(10), Some(12)]), repeated(&[Some(7), None])], [Some(3), None]);
+        let mut unused = look(&[Some(7), None]);
+        unused.looks[0].standings[1].reached = 0;
+        assert_eq!(shown(&link, "g".to_owned(), unused, (&none, &[])).repeated_messages, Some(3));
         let mut untranslated = look(&[Some(10)]);
         untranslated.looks[0].failure = Some("another queue cannot be read".to_owned());
         assert_eq!(shown(&link, "g".to_owned(), untranslated, (&none, &[])).repeated_messages, None);

@@ -81,7 +81,9 @@ fn skips<'a>(facts: &'a Facts<'_>) -> Option<&'a SkipsByGroup> {
 fn loss(facts: &Facts<'_>) -> Loss {
     let uncounted = facts.instances.primary.known().map_or(0, Primary::uncounted);
     let groups = facts.instances.groups.known().filter(|groups| groups.list.missing.is_empty());
-    let is_counted = groups.is_some_and(|groups| groups.untranslated.is_none());
+    // Offsets are translated by checkpoints, which say nothing about a standby that has lost messages.
+    let has_lost = facts.instances.lost_at_standby.known().is_some_and(|topics| !topics.is_empty());
+    let is_counted = !has_lost && groups.is_some_and(|groups| groups.untranslated.is_none());
     Loss {
         skipped: skips(facts).filter(|_| is_counted).map(|skips| skips.values().map(Skips::total).sum()),
         repeated: groups.and_then(|groups| groups.list.items.iter().map(|group| group.repeated_messages).sum()),

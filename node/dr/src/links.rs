@@ -3,7 +3,8 @@
 //!
 //! - [`board`] keeps the results of this node's checks, and `rounds` repeats the work of each link.
 //! - [`scope`] lists the topics of a link; its [`bus_topics`] stay open to event buses.
-//! - [`liveness`], `routes` and [`census`] read the brokers, routes and clients of an instance.
+//! - [`liveness`], `routes` and [`census`] read the brokers, routes and clients of an instance, and [`hazards`] its
+//!   harmful settings.
 //! - [`fence`] blocks producers through access control.
 
 pub mod board;
@@ -11,6 +12,7 @@ pub mod bus_topics;
 pub mod census;
 pub mod fence;
 pub(crate) mod group_settings;
+pub mod hazards;
 pub mod liveness;
 pub(crate) mod rounds;
 pub(crate) mod routes;

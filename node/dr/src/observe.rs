@@ -1,7 +1,7 @@
 //! Reads the facts that the [judge](crate::judge) needs. Each is known, unknown with a cause, or was not asked for.
 //! Every read has a timeout.
 
-mod content;
+pub(crate) mod content;
 pub mod proof;
 
 use std::collections::{BTreeMap, BTreeSet};

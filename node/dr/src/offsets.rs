@@ -5,13 +5,14 @@
 //!   [`skips`] counts the messages that a move would cost each group.
 //! - Deciding: `policy`, with `idle_groups` (consumers that have left and are still connected) and `shared_queues`.
 //! - Writing: [`sync`] takes the groups in `turns`, records the [`written`] offsets, and uses `group_creation`,
-//!   [`mod@write`] and the `failure_log`. [`drills`] create test groups.
+//!   [`mod@write`] and the `failure_log`. [`drills`] create test groups. `leftovers` cleans up.
 
 pub mod drills;
 mod failure_log;
 mod group_creation;
 pub mod groups;
 mod idle_groups;
+pub(crate) mod leftovers;
 pub(crate) mod needs;
 pub(crate) mod policy;
 pub mod pops;

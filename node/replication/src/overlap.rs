@@ -25,6 +25,7 @@ use futures::future::try_join_all;
 
 pub use self::matching::born;
 use self::matching::{Expired, Matching, Outlived, Scan};
+use crate::boundary::fingerprint_at;
 use crate::ports::{Queue, Read, Source};
 use crate::request_error::RequestError;
 use crate::stream_rules::rulebook;
@@ -34,6 +35,9 @@ const SHORTEST_RETENTION: i64 = 3_600_000;
 
 /// Time by which a message may be born after one that follows it in its queue, in ms: the timeout of a send.
 const DISORDER: i64 = 3_000;
+
+/// Time after a failover in which the streams from the lost instance may still write, in ms.
+const LAST_WRITES: i64 = 60_000;
 
 /// Opens the queues of instances.
 pub trait Topics {
@@ -194,6 +198,7 @@ impl Part<'_> {
             born_before,
             drained_at: drained_at.map_or(0, by_broker),
         });
+        scan.passed_on_since = self.passed_on_since(view).map(by_broker);
         scan.produced_since = by_broker(link.produced_since(from));
         let start = match self.partition.start {
             StartPosition::Timestamp(time) if link.spec.start == StartPosition::Latest => {
@@ -210,6 +215,23 @@ impl Part<'_> {
         Ok(())
     }
 
+    /// For a standby whose link has followed a switchover. That has brought the new primary all that the old one had
+    /// passed on, so a copy that it lacks has expired there. Only a failover leaves copies that no primary has had.
+    fn passed_on_since(self, view: &State) -> Option<Timestamp> {
+        let (link, spec) = (self.link, &self.stream.spec);
+        let others = |end| view.links_at(end).into_iter().map(|(other, _)| other).filter(|other| other.id != link.id);
+        let has_led = |other: &Link| {
+            let past = &other.extensions;
+            other.primary == link.primary && past.moved_at > past.lost_at.max(past.reset_at)
+        };
+        let has_followed = link.is_closed(&spec.source.instance)
+            && others(&spec.source).next().is_none()
+            && others(&spec.target).any(has_led);
+        let lost_at = view.connected_links(link).into_iter().filter_map(|any| any.extensions.lost_at).max();
+        (has_followed && !link.is_refill_asked())
+            .then(|| Timestamp(lost_at.map_or(0, |at| at.0.saturating_add(LAST_WRITES))))
+    }
+
     async fn result<Q: Queue>(self, matching: &Matching<Q>) -> Result<ComparedPartition, RequestError> {
         let scan = matching.scan(self.reads_primary(), &self.partition.source(self.id).queue_id())?;
         let target_end = matching.scan(!self.reads_primary(), &self.partition.target)?.offsets.end;
@@ -220,10 +242,8 @@ impl Part<'_> {
             None => (scan.held.first_gap(scan.offsets.start), target_end),
         };
         let mut fingerprint = None;
-        if self.partition.checkpoint.is_none() && first > scan.offsets.start {
-            let records = from_master(&scan.queue, first - 1, 1).await?.records;
-            fingerprint =
-                records.first().filter(|record| record.queue_offset == first - 1).map(|record| record.fingerprint());
+        if self.partition.checkpoint.is_none() && first > 0 {
+            fingerprint = fingerprint_at(&from_master(&scan.queue, first - 1, 1).await?, first - 1);
         }
         let (held, is_cut) = scan.held.longest_from(first);
         let (compared, is_inexact) = (first..scan.offsets.end.max(first), is_cut || matching.has_forgotten);

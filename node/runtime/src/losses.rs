@@ -40,6 +40,8 @@ pub struct Losses {
     brokers: BTreeSet<String>,
     /// True if a queue has lost messages, or a broker all topics. Single topics may be deleted on purpose.
     pub is_of_store: bool,
+    /// True if a topic is missing at only some of its brokers, so that it was not deleted.
+    pub is_partial: bool,
 }
 
 enum Finding {
@@ -81,13 +83,14 @@ impl Losses {
         let client = &instances.connect(at, Purpose::Lookup).await?;
         let looks = Vec::from_iter(queues.iter().map(|queue| look(client, queue)));
         let found: Vec<Finding> = futures::stream::iter(looks).buffered(CONCURRENCY).try_collect().await?;
-        let (mut losses, mut with_topics) = (Self::default(), BTreeSet::new());
+        let (mut losses, mut with_topics, mut present) = (Self::default(), BTreeSet::new(), BTreeSet::new());
         for (Expected { stream, topic, queue, .. }, finding) in queues.iter().zip(found) {
             match finding {
                 // Every broker has these.
                 Finding::Whole if is_delay_topic(&topic.topic) => continue,
                 Finding::Whole => {
                     with_topics.insert(&queue.broker);
+                    present.insert(&topic.topic);
                     continue;
                 }
                 Finding::Messages => _ = losses.brokers.insert(queue.broker.clone()),
@@ -98,6 +101,7 @@ impl Losses {
             }
             losses.streams.insert(*stream, topic.topic.clone());
         }
+        losses.is_partial = losses.missing.keys().any(|(_, topic)| present.contains(topic));
         losses.is_of_store =
             !losses.brokers.is_empty() || losses.missing.keys().any(|(broker, _)| !with_topics.contains(broker));
         Ok(losses)

@@ -161,7 +161,10 @@ fn a_group_would_skip_the_originals_of_a_removed_queue_until_it_is_retired() {
     switch("source");
     pair.target.stub.store().queue_counts.insert(topic(0), (1, 1));
     would_skip(1);
-    pair.run("link retire-queues dr --yes");
-    would_skip(0);
+    // It retires nothing until a search for queues has seen the end.
+    becomes(&Some((0, 0)), || {
+        pair.run("link retire-queues dr --yes");
+        skipped_and_repeated(&pair.node, "readers-0")
+    });
     assert_eq!(found(&pair.target, 0), Some((false, 2)));
 }

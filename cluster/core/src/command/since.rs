@@ -2,6 +2,7 @@
 
 use super::{AUDITED_SINCE, Command, fits_v6};
 use crate::extension;
+use crate::link::RecoveryCommand;
 use crate::version::LAST_FROZEN_VERSION;
 
 impl Command {
@@ -81,8 +82,11 @@ impl Command {
             | Self::CopyBack { .. }
             | Self::Site(_)
             | Self::Bus(_) => 6,
+            Self::WithDeadline { .. }
+            | Self::Operation(_)
+            | Self::Chore(_)
+            | Self::Recovery(RecoveryCommand::RefillWithout { .. }) => 8,
             Self::ReportProgress { .. } | Self::Recovery(_) => 7,
-            Self::WithDeadline { .. } | Self::Operation(_) | Self::Chore(_) => 8,
             Self::MoveTopics(_) => 8,
             Self::Audited { command, .. } => command.introduced_in().max(AUDITED_SINCE),
         }

@@ -1,5 +1,7 @@
 //! Deleted topics and retired brokers of a link.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::Link;
@@ -30,9 +32,17 @@ pub enum ChoreCommand {
     Forget { link: LinkId, topic: String, noticed: Timestamp },
     /// Finds other queues for the messages of a stream's retired target queues.
     Retarget { stream: StreamId },
+    /// Removes the homes and written offsets of deleted groups, which would otherwise fill the link.
+    ForgetGroups { link: LinkId, groups: BTreeSet<String> },
 }
 
 impl Link {
+    /// True if an operator has caused the last reset.
+    #[must_use]
+    pub fn is_refill_asked(&self) -> bool {
+        self.extensions.refilled_at.is_some_and(|at| Some(at) == self.extensions.reset_at)
+    }
+
     /// The command that says that a broker is gone for good.
     #[must_use]
     pub fn retire_command(&self, at: &Name, broker: &str) -> String {

@@ -1,5 +1,7 @@
 //! Commands that restore the protection of a link after a loss.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{StreamId, Timestamp};
@@ -19,6 +21,8 @@ pub enum RecoveryCommand {
     Compare { stream: StreamId },
     /// Commits a comparison, and lets its streams run. Ignored if one of them has changed since.
     Compared { streams: Vec<ComparedStream> },
+    /// A refill that waits for all brokers of the link except these, given by instance and name.
+    RefillWithout { link: Name, silent: BTreeSet<(Name, String)> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,8 +23,21 @@ impl State {
             }
             ChoreCommand::Forget { link, topic, noticed } => self.forget_topic((*link, topic, *noticed)),
             ChoreCommand::Retarget { stream } => self.retarget(*stream, entry),
+            ChoreCommand::ForgetGroups { link, groups } => self.forget_groups(*link, groups),
         };
         Outcome::Recorded { refused: usize::from(done.is_none()) }
+    }
+
+    fn forget_groups(&mut self, id: LinkId, groups: &BTreeSet<String>) -> Option<()> {
+        let name = self.link_by_id(id)?.spec.name.clone();
+        self.links.get_mut(&name)?.homes.retain(|place, _| !groups.contains(&place.group));
+        let partitions = self.streams_of_link(&name).flat_map(|stream| self.partitions_of(stream.id));
+        let keepers =
+            partitions.filter(|(_, partition)| partition.group_offsets.keys().any(|group| groups.contains(group)));
+        for id in Vec::from_iter(keepers.map(|(id, _)| id.clone())) {
+            Arc::make_mut(&mut self.partitions.get_mut(&id)?.group_offsets).retain(|group, _| !groups.contains(group));
+        }
+        Some(())
     }
 
     fn streams_of_topic(&self, link: &Link, topic: &str) -> Vec<Name> {

@@ -25,14 +25,9 @@ impl State {
     pub(super) fn recover(&mut self, command: &RecoveryCommand, entry: Entry) -> Result<Outcome, Refusal> {
         match command {
             RecoveryCommand::NoteLoss { instance, streams } => self.note_loss(instance, streams, entry),
-            RecoveryCommand::Refill { link } => {
-                let standby = self.expect_refillable(link)?.standby().clone();
-                let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
-                self.note_loss(&standby, &streams, entry);
-                self.links.entry(link.clone()).and_modify(|link| {
-                    link.extensions.brokers.clear();
-                    link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
-                });
+            RecoveryCommand::Refill { link } => self.refill(link, |_, _| false, entry)?,
+            RecoveryCommand::RefillWithout { link, silent } => {
+                self.refill(link, |at, broker| !silent.contains(&(at.clone(), broker.to_owned())), entry)?;
             }
             RecoveryCommand::Replace { instance, by } => {
                 return self.keeping_topics(entry, |state| state.replace_instance(instance, by, entry));
@@ -41,6 +36,20 @@ impl State {
             RecoveryCommand::Compared { streams } => return Ok(self.take_comparison(streams, entry)),
         }
         Ok(Outcome::Done)
+    }
+
+    fn refill(&mut self, link: &Name, waits_for: impl Fn(&Name, &str) -> bool, entry: Entry) -> Result<(), Refusal> {
+        let standby = self.expect_refillable(link)?.standby().clone();
+        let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
+        self.note_loss(&standby, &streams, entry);
+        self.links.entry(link.clone()).and_modify(|link| {
+            link.extensions.brokers.retain(|at, brokers| {
+                brokers.retain(|broker| waits_for(at, broker));
+                !brokers.is_empty()
+            });
+            link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
+        });
+        Ok(())
     }
 
     /// The link, if its streams may be replaced.
@@ -111,7 +120,10 @@ impl State {
             let (own, mut link) = (stale.iter().filter(|stream| stream.is_of_link(&link.spec.name)), link.clone());
             own.for_each(|stream| self.reset_stream(&mut link, stream));
             link.extensions.reset_at = Some(entry.at);
-            expect_gaps(&mut link, at, entry);
+            // Groups that have stayed at a standby go on there. The sync notices those whose offsets are lost.
+            if !(entry.has_deadlines() && link.is_closed(at) && link.copies_both_ways()) {
+                expect_gaps(&mut link, at, entry);
+            }
             // A backup may be from a time at which the topics were open.
             if link.is_closed(at) && link.copies_both_ways() && link.operation.is_none() {
                 link.operation = Some(super::operation::closing(&link, entry));

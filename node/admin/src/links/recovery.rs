@@ -1,5 +1,6 @@
 //! `/v1/links/NAME:refill`, `/v1/instances/NAME:replace`, and the check of a link against the others.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix_web::web::{Data, Path};
@@ -10,9 +11,11 @@ use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::LinkId;
 use causeway_core::link::{Link, LinkSpec, RecoveryCommand};
+use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
 use causeway_dr::links::client_and_masters;
+use causeway_dr::links::liveness::answering_brokers;
 use causeway_dr::text::{counted, named};
 use causeway_dr::{stranded, topics};
 use causeway_replication::clock;
@@ -46,6 +49,10 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let (name, primary, standby) = (&link.spec.name, &link.primary, link.standby());
     // Links that the user does not see can be in the way too.
     app.context.cluster.view().expect_refillable(name)?;
+    let silent = silent_brokers(&app, &view, link).await?;
+    let given_up = silent.iter().map(|(at, silent)| {
+        format!("no answer from {silent} of {at}: if it returns, its messages can be stored twice")
+    });
     // A refill is also the remedy for a broker that is gone, so an unknown count does not stop it.
     let risk = match stranded::backlogs(&app.context.dr(), &view, link).await {
         Err(failure) => Some(format!("whether consumer groups would skip messages is not known: {failure}")),
@@ -65,7 +72,12 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
             "link {name} would compare its topics, and copy from {primary} what {standby} lacks, with group offsets"
         )
     } else {
-        app.change(&who, Command::Recovery(RecoveryCommand::Refill { link: name.clone() })).await?;
+        let command = if view.has_deadlines() {
+            RecoveryCommand::RefillWithout { link: name.clone(), silent: silent.clone() }
+        } else {
+            RecoveryCommand::Refill { link: name.clone() }
+        };
+        app.change(&who, Command::Recovery(command)).await?;
         format!("link {name} fills {standby} from {primary}: see causeway link readiness {name}")
     };
     let expired = if view.has_deadlines() {
@@ -78,7 +90,22 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     };
     let back = (link.copies_both_ways() && !link.undecided)
         .then(|| format!("{primary} gets the messages that only {standby} has, unless it has expired or retired them"));
-    Ok(json(&ChangePlan { dry_run, effects: [effect, expired].into_iter().chain(back).chain(risk).collect() }))
+    Ok(json(&ChangePlan {
+        dry_run,
+        effects: [effect, expired].into_iter().chain(back).chain(given_up).chain(risk).collect(),
+    }))
+}
+
+/// The brokers that a refill would do without. It is refused while a whole instance is away: the first broker to return
+/// would get the messages of all.
+async fn silent_brokers(app: &AppState, view: &State, link: &Link) -> Result<BTreeSet<(Name, String)>, Error> {
+    let mut silent = BTreeSet::new();
+    for at in link.ends().into_iter().filter(|at| !view.brokers_of_link(link, at).is_empty()) {
+        let answering = answering_brokers(&app.context.instances, view, at).await?;
+        let away = view.brokers_of_link(link, at).into_iter().filter(|broker| !answering.contains(*broker));
+        silent.extend(away.map(|broker| (at.clone(), broker.to_owned())));
+    }
+    Ok(silent)
 }
 
 async fn replace(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -137,7 +137,9 @@ fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     let (view, link) = (facts.asker.view, facts.link);
     let is_due = |stream: &StreamSurvey<'_>| view.has_deadlines() && view.needs_retarget(link, stream.committed);
     if view.is_comparing(link) || facts.outgoing().any(is_due) {
-        return vec![Some(Finding::Comparing(facts.node.comparison.clone()))];
+        // New streams have no checkpoints that would show a loss.
+        let lost = facts.instances.primary.known().into_iter().flat_map(|primary| primary.missing.clone());
+        return vec![Some(Finding::Comparing(facts.node.comparison.clone())), any(lost, Finding::PrimaryLostMessages)];
     }
     let lacking = facts.outgoing().flat_map(StreamSurvey::current).map(lacking).sum();
     let lost = |topics: &Fact<Vec<String>>| topics.known().cloned().unwrap_or_default();

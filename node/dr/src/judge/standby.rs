@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use causeway_rocketmq::Release;
+
 use super::{Finding, Private, any};
 use crate::observe::{Facts, InstanceFacts};
 
@@ -38,5 +40,24 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
             users.exposed.clone().map(Finding::PasswordsUnknown),
         ]);
     }
-    found.into_iter().flatten().collect()
+    found.into_iter().chain(hazards(facts)).flatten().collect()
+}
+
+fn hazards(facts: &Facts<'_>) -> [Option<Finding>; 3] {
+    let (link, InstanceFacts { primary, proof, .. }) = (facts.link, &facts.instances);
+    let (here, there) = (primary.known().map(|primary| &primary.hazards), proof.known().map(|proof| &proof.hazards));
+    let with_dledger = |is_affected: fn(&Release) -> bool| {
+        let ends = [(&link.primary, here), (link.standby(), there)].into_iter();
+        ends.filter(move |(_, found)| found.is_some_and(|found| found.dledger.iter().any(is_affected)))
+            .map(|(at, _)| at.clone())
+    };
+    let reordered = facts.outgoing().filter_map(|stream| {
+        let (source, target) = (&stream.committed.spec.source.topic, &stream.committed.spec.target.topic);
+        (here?.ordered_queues.get(source) != there?.ordered_queues.get(target)).then(|| source.clone())
+    });
+    [
+        any(reordered, Finding::OrderDiffers),
+        any(with_dledger(|release| release.major() < 5), Finding::ElectionsUndoMoves),
+        any(with_dledger(|release| *release == Release::new(5, 5, 0)), Finding::ReplicasHideMessages),
+    ]
 }

@@ -156,6 +156,9 @@ table! {
     Settings {
         [refuse  force   warn    warn    -     ] UsersRefused(Private)
         [warn    warn    warn    warn    -     ] SettingsDiffer(Vec<Difference>)
+        [warn    warn    warn    warn    -     ] OrderDiffers(Vec<String>)
+        [warn    warn    warn    warn    -     ] ElectionsUndoMoves(Vec<Name>)
+        [warn    warn    warn    warn    -     ] ReplicasHideMessages(Vec<Name>)
         [warn    warn    warn    warn    -     ] AdminsRefused(Private)
         [warn    warn    -       -       -     ] SettingsUnknown(RequestError)
         [warn    warn    -       -       -     ] UsersUnknown(RequestError)

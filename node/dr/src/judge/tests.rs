@@ -16,6 +16,7 @@ use causeway_core::source_queue::{QueueEnd, QueuePhase};
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::request_error::RequestError;
+use causeway_rocketmq::Release;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::survey::survey_one;
 use causeway_test_support::replica::queue;
@@ -168,6 +169,15 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         }),
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_standby = Unknown(away())),
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_primary = Unknown(away())),
+        ("order_differs: warn warn warn warn -", |it| {
+            edit(&mut it.instances.primary).hazards.ordered_queues.insert("refunds".to_owned(), 4);
+        }),
+        ("elections_undo_moves: warn warn warn warn -", |it| {
+            edit(&mut it.instances.proof).hazards.dledger.insert(Release::new(4, 9, 7));
+        }),
+        ("replicas_hide_messages: warn warn warn warn -", |it| {
+            edit(&mut it.instances.primary).hazards.dledger.insert(Release::new(5, 5, 0));
+        }),
         ("standby_away: refuse refuse refuse refuse refuse", |it| it.instances.silent_at_standby = Unknown(away())),
         ("standby_brokers_away: refuse refuse warn refuse refuse", |it| {
             edit(&mut it.instances.proof).away.insert(some(), some());

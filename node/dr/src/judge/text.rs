@@ -4,6 +4,7 @@ use causeway_api::clients::ClientKind;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::format::seconds;
 use causeway_core::name::Name;
+use causeway_core::run_state::RunState;
 use causeway_replication::topic_name::is_ordinary;
 use causeway_runtime::status::survey::StreamSurvey;
 
@@ -120,6 +121,15 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
                 format!("{what} is {at_standby} at {to} and {at_primary} at {from}: {why}")
             }))
         }
+        OrderDiffers(topics) => {
+            format!("keys would change their queues, because orderTopicConf differs at {to}: {}", named(topics))
+        }
+        ElectionsUndoMoves(at) => {
+            format!("an election of DLedger 4.x at {} can undo a move in its first ten seconds", named(at))
+        }
+        ReplicasHideMessages(at) => {
+            format!("a DLedger replica of 5.5.0 at {} can hide messages after it was killed", named(at))
+        }
         SettingsUnknown(failure) => format!("the settings were not compared: {failure}"),
         UsersUnknown(failure) => format!("users were not compared, so {to} may refuse applications: {failure}"),
         PasswordsUnknown(at) => format!("the passwords of users were not compared, because {at} has no TLS"),
@@ -224,6 +234,9 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         let retire = facts.link.retire_command(at, broker);
         format!("start the broker (causeway instance test {at}); if it is gone for good: {retire}")
     };
+    let follow_group = |group: &str| {
+        format!("unless its own consumers have read them at {to}: causeway link follow-group {name} {group}")
+    };
     Some(match finding {
         PrimaryBrokersAway(away, _) => start_or_retire(from, away.first()?),
         StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
@@ -258,7 +271,9 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
                 "if its disks were replaced, move to {to}, which then fills it again: causeway link failover {name} \
                  --to {to} --force"
             );
-            listed([fail_over].into_iter().chain(leave_out(facts)))
+            let stopped = facts.node.streams.iter().find(|stream| stream.condition.state == RunState::Faulted);
+            let show = stopped.map(|stream| format!("causeway stream show {}", stream.committed.spec.name));
+            listed([fail_over].into_iter().chain(leave_out(facts)).chain(show))
         }
         StandbyLacksTopics(_) => format!("unless they are copied again within a minute: causeway link refill {name}"),
         CopiesUnknown(at, _) => format!("causeway instance test {at}"),
@@ -269,17 +284,18 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
              write permission from them"
         ),
 
+        OrderDiffers(_) => "set the same at both instances: mqadmin updateOrderConf".to_owned(),
+        ElectionsUndoMoves(_) => format!("check the topics after each move: causeway link readiness {name}"),
+        ReplicasHideMessages(_) => "empty it before it leads: see the guide \"When something stops\"".to_owned(),
         UsersRefused(_) => format!("causeway link sync-settings {name} --with-users"),
         AdminsRefused(_) | UsersUnknown(_) | PasswordsUnknown(_) => format!("causeway link drift {name} --with-users"),
         SkipsNeverCopied(_) => format!("let the group consume them at {from} first"),
-        SkipsAhead(counts) => format!(
-            "unless its own consumers have read them at {to}: causeway link follow-group {name} {}",
-            counts.first()?.0
-        ),
+        SkipsAhead(counts) => follow_group(&counts.first()?.0),
+        GroupsAtStandby(groups) => follow_group(groups.first()?),
         SkipsUnselected(_) => {
             format!("let the group consume them at {from} first, or select it with causeway link update")
         }
-        SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) | GroupsAtStandby(_) => {
+        SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) => {
             format!("causeway link groups {name}")
         }
         NoGroups => format!("causeway link update {name} --group '*'"),
@@ -317,14 +333,18 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
 
 /// The command for topics that the primary lacks at all or some of its brokers.
 fn leave_out(facts: &Facts<'_>) -> Option<String> {
-    exclude_missing(facts).or_else(|| facts.outgoing().find_map(retire_missing))
+    exclude_missing(facts).or_else(|| facts.outgoing().find_map(|stream| retire_missing(facts, stream)))
 }
 
 /// The command that leaves out the topics that are gone. It has to repeat earlier exclusions.
 fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<String> {
-    let topics = facts.outgoing().filter_map(|stream| Some(&stream.committed.link.as_ref()?.topic));
-    let is_missing = |topic: &&String| node.topics.gone.contains(*topic) && is_ordinary(topic);
-    let missing = Vec::from_iter(topics.filter(is_missing).take(MOST_DETAILS));
+    let missing = facts.outgoing().filter_map(|stream| {
+        let topic = &stream.committed.link.as_ref()?.topic;
+        let is_missing =
+            facts.instances.primary.known().is_some_and(|at| at.missing.contains(&stream.committed.spec.source.topic));
+        ((node.topics.gone.contains(topic) || is_missing) && is_ordinary(topic)).then_some(topic)
+    });
+    let missing = Vec::from_iter(missing.take(MOST_DETAILS));
     missing.first()?;
     let patterns = link.spec.topics.exclude.iter().map(ToString::to_string).chain(missing.into_iter().cloned());
     let flags = Vec::from_iter(patterns.map(|pattern| format!("--exclude '{pattern}'"))).join(" ");
@@ -332,10 +352,14 @@ fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<Strin
 }
 
 /// The command that gives up a stream's queues at brokers without its topic. Name servers can keep their route.
-fn retire_missing(stream: &StreamSurvey<'_>) -> Option<String> {
+fn retire_missing(facts: &Facts<'_>, stream: &StreamSurvey<'_>) -> Option<String> {
     let (name, queues) = (&stream.committed.spec.name, stream.current());
-    let missing =
-        queues.filter(|part| part.figures.as_ref().and_then(|now| now.condition.code) == Some(ErrorCode::TopicMissing));
+    let is_lost =
+        facts.instances.lost_at_primary.known().is_some_and(|lost| lost.contains(&stream.committed.spec.source.topic));
+    let missing = queues.filter(|part| match part.figures.as_ref().and_then(|now| now.condition.code) {
+        Some(ErrorCode::Unreachable) => is_lost && facts.instances.silent_at_standby.known().is_some_and(Vec::is_empty),
+        code => code == Some(ErrorCode::TopicMissing),
+    });
     let flags = Vec::from_iter(missing.map(|part| format!("--queue {}", part.id.source))).join(" ");
     (!flags.is_empty())
         .then(|| format!("if you took the topic off a broker: causeway stream retire-queues {name} {flags}"))

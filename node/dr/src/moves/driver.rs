@@ -30,7 +30,9 @@ use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
 use crate::moves::draining::{Arrivals, drain, parts};
 use crate::moves::opening::{Changed, Shortfall, unusable};
+use crate::observe::content;
 use crate::observe::proof::prove;
+use crate::text::named;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -273,11 +275,17 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         }
     }
 
-    /// Succeeds if applications could work at an instance.
+    /// Succeeds if applications could work at an instance, and it is not known to have lost copies.
     async fn expect_proven(&self, view: &State, link: &Link, at: &Name) -> Result<(), String> {
-        let proof = within_step(self.proposer.watch(), link, prove(&self.instances, view, link, at)).await?;
-        let proof = proof.map_err(|failure| failure.why)?;
-        proof.obstacles().into_iter().next().map_or(Ok(()), |why| Err(format!("{at} could not take over: {why}")))
+        let looks = futures::future::join(
+            prove(&self.instances, view, link, at),
+            content::lost(&self.instances, view, link, at),
+        );
+        let (proof, lost) = within_step(self.proposer.watch(), link, Box::pin(looks)).await?;
+        let lost = lost.ok().filter(|topics| !topics.is_empty());
+        let obstacle = proof.map_err(|failure| failure.why)?.obstacles().into_iter().next();
+        let obstacle = obstacle.map(|why| format!("{at} could not take over: {why}"));
+        obstacle.or(lost.map(|topics| format!("{at} has lost messages of {}", named(topics)))).map_or(Ok(()), Err)
     }
 
     /// Blocks users through access control, if the link has a fence for the instance.

@@ -20,8 +20,8 @@ use crate::links::liveness::{REQUEST_TIMEOUT, silence};
 /// Number of streams whose queues are read: those with the most messages. A broker loses its store as a whole.
 const SAMPLE: usize = 8;
 
-/// Topics that have lost messages. At the primary only the loss of a store counts.
-pub(super) async fn lost(
+/// Topics that have lost messages. At the primary, a deleted topic does not count.
+pub(crate) async fn lost(
     instances: &Arc<ClientPool>,
     view: &State,
     link: &Link,
@@ -38,6 +38,6 @@ pub(super) async fn lost(
     let queues = streams.iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at));
     let losses = timeout(REQUEST_TIMEOUT, Losses::among(instances, queues.map(Expected::with_copies).collect(), at));
     let losses = losses.await.map_err(|_| RequestError::new(ErrorCode::TimedOut, silence(at)))??;
-    let is_certain = losses.is_of_store || at == link.standby();
+    let is_certain = losses.is_of_store || losses.is_partial || at == link.standby();
     Ok(BTreeSet::from_iter(losses.streams.into_values()).into_iter().filter(|_| is_certain).collect())
 }

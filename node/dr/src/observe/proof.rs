@@ -19,6 +19,7 @@ use causeway_runtime::connections::ClientPool;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
+use crate::links::hazards::Hazards;
 use crate::links::routes::{Routes, Tables, read_table};
 use crate::links::scope::topics_at;
 use crate::links::{CONCURRENCY, client_with_masters};
@@ -52,6 +53,7 @@ pub struct Proof {
     pub missing: Vec<String>,
     /// Risks, and parts of the proof that could not be made.
     pub warnings: Vec<String>,
+    pub hazards: Hazards,
     /// Estimated time to open all topics.
     pub opens_within: Duration,
 }
@@ -102,7 +104,9 @@ async fn examine(instances: &Arc<ClientPool>, view: &State, link: &Link, at: &Na
         .resharded
         .extend(drained.iter().filter_map(|broker| tables.get(broker)).flat_map(|table| table.keys().cloned()));
     let subject = brokers::Subject { instances, client: &client, view, link, at, drained: &drained };
-    let (round_trip, takes_batches) = subject.examine(&tables, &mut proof).await;
+    let ((round_trip, takes_batches), hazards) =
+        tokio::join!(biased; subject.examine(&tables, &mut proof), Hazards::read(&client, &tables, &routes));
+    proof.hazards = hazards;
     topics::check_queues(view, link, at, &tables, &mut proof);
     topics::check_routes(&routes, &tables, &mut proof);
     // Topics are read before and after the change, which takes two requests for each.

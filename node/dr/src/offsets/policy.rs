@@ -32,6 +32,8 @@ pub(super) struct Judgement {
     pub(super) is_moved: bool,
     /// True if the group is ahead of its consumers at the source. Two-way links only.
     pub(super) is_ahead: bool,
+    /// True if it is past the offset that the link wrote last, and past a message that is unconsumed at the source.
+    pub(super) has_advanced: bool,
     /// True if an offset at the target is lower than it was: somebody reset it, or its broker was killed.
     pub(super) has_gone_back: bool,
     /// A queue in which the target has a smaller offset than this node wrote.
@@ -57,6 +59,9 @@ pub(super) fn judge(
             judgement.is_moved = true;
             continue;
         }
+        let is_past_written = written.is_some_and(|written| standing.found > Some(written.offset));
+        judgement.has_advanced |=
+            is_past_written && standing.unconsumed.is_some_and(|next| Some(next) < standing.found);
         let confirmed = match written {
             Some(written) => written.replaced.is_none().then_some(written.offset),
             None => noted.map(|noted| noted.offset),
@@ -90,6 +95,7 @@ pub(super) fn judge(
             (Some(found), Some(noted)) if is_both_ways => {
                 judgement.is_moved |= found > noted.offset;
                 judgement.is_ahead = true;
+                judgement.has_advanced |= is_past_written;
                 false
             }
             // Ahead of the source, and either unchanged since the last comparison or advanced from the offset written
@@ -163,7 +169,13 @@ pub(super) fn first_homes(
     };
     let is_inherited = |look: &GroupLook| link.is_closed(target) && (link.owns_standby() || continues(look));
     let home = |look: &GroupLook| if look.is_present && !is_inherited(look) { target } else { source };
-    new.map(|(place, look)| (place.clone(), home(look).clone())).collect()
+    // Whoever reads a further topic at the standby under the name of such a group is rehearsing.
+    let is_at_primary = |group: &String| {
+        let others = link.homes.range(GroupTopic { group: group.clone(), topic: String::new() }..);
+        others.take_while(|(other, _)| other.group == *group).map(|(_, home)| home == target).min() == Some(true)
+    };
+    let home = |group, look| if link.is_closed(source) && is_at_primary(group) { target } else { home(look) };
+    new.map(|(place, look)| (place.clone(), home(&place.group, look).clone())).collect()
 }
 
 #[cfg(test)]

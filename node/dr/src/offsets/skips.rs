@@ -138,8 +138,7 @@ impl Counter<'_> {
     /// Number of unconsumed messages that somebody else has moved the group past.
     fn ahead(&self, place: &GroupTopic, look: &GroupLook, at: &TargetOffsets) -> u64 {
         let is_both_ways = self.link.copies_both_ways();
-        // A group that stayed behind in a move consumes at the standby, and the link syncs it from there.
-        if is_both_ways && self.link.homes.get(place) == Some(self.link.standby()) {
+        if self.has_stayed(place) {
             return 0;
         }
         let Some(found) = self.standby.get(self.ends, &place.group, &at.place).min(at.found) else { return 0 };
@@ -147,6 +146,11 @@ impl Counter<'_> {
         let consumed = if is_both_ways && look.expired == 0 { at.reached } else { at.wanted };
         let consumed = consumed.max(self.own_offset(&place.group, at).unwrap_or(0));
         length(&(at.unconsumed.filter(|_| look.expired == 0).map_or(consumed, |next| next.min(consumed))..found))
+    }
+
+    /// A group that stayed behind in a move consumes at the standby, and the link syncs it from there.
+    fn has_stayed(&self, place: &GroupTopic) -> bool {
+        self.link.copies_both_ways() && self.link.homes.get(place) == Some(self.link.standby())
     }
 
     /// The offset that the link wrote, unless the group has gone back since.
@@ -171,8 +175,10 @@ impl Counter<'_> {
             for (id, partition) in open_partitions(view, stream) {
                 let (source, target) = (stream.spec.source.topic.clone(), stream.spec.target.topic.clone());
                 let target = TopicQueue { topic: target, queue: partition.target.clone() };
-                queues
-                    .insert(TopicQueue { topic: source, queue: partition.source(id).queue_id() }, (target, partition));
+                queues.insert(
+                    TopicQueue { topic: source, queue: partition.source(id).queue_id() },
+                    (target, partition, stream),
+                );
             }
         }
         let (mut gaps, is_way_back) = (Vec::new(), link.primary != *link.spec.first_primary());
@@ -181,11 +187,14 @@ impl Counter<'_> {
                 continue;
             };
             for (source, next) in consumed {
-                let Some((target, partition)) = queues.get(source) else { continue };
+                let Some((target, partition, stream)) = queues.get(source) else { continue };
                 let Some(checkpoint) = &partition.checkpoint else { continue };
                 // Offsets are synced from the first copy on.
-                let is_unplaced =
-                    checkpoint.last_copy.is_some() && self.standby.get(self.ends, &group, target).is_none();
+                let is_unplaced = checkpoint.last_copy.is_some()
+                    && self.standby.get(self.ends, &group, target).is_none()
+                    && !stream.link.as_ref().is_some_and(|member| {
+                        self.has_stayed(&GroupTopic { group: group.clone(), topic: member.topic.clone() })
+                    });
                 let backlog = *next..checkpoint.source_next;
                 let missed =
                     if is_unplaced { vec![(backlog, Cause::Unplaced)] } else { never_copied(partition, is_way_back) };

@@ -53,6 +53,11 @@ pub(super) fn ways_back<'a>(
     partitions.filter(|(_, back)| back.partition.fault.is_none()).collect()
 }
 
+/// True if the earlier copies of a partition, and their spans, went with a retired queue.
+pub(super) fn has_new_target(partition: &Partition) -> bool {
+    ![partition.source_incarnation, partition.target_incarnation].contains(&Incarnation::default())
+}
+
 impl WayBack<'_> {
     /// Originals that a group has consumed. `None` if it has not started with their copies. Messages from before
     /// copying started have no copy, so the range starts after them and the group has to consume them at the target.
@@ -70,11 +75,7 @@ impl WayBack<'_> {
             Some(end) => end,
             None => answers.get(&OLDEST)?.clone().map(|oldest| oldest.min(present).unwrap_or(0)),
         };
-        // Its earlier copies, and their spans, went with a retired queue.
-        let has_new_target = [self.partition.source_incarnation, self.partition.target_incarnation]
-            .iter()
-            .all(|incarnation| *incarnation != Incarnation::default());
-        let is_compared = self.partition.overlap().is_some() && !has_new_target;
+        let is_compared = self.partition.overlap().is_some() && !has_new_target(self.partition);
         let began = self.partition.activations.first().map(|first| first.from);
         let first = if is_compared { Some(BEFORE_ALL) } else { began };
         Some(end.map(|end| first.unwrap_or(end)..end))

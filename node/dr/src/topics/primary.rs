@@ -16,6 +16,7 @@ use futures::future::{join_all, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::timeout;
 
+use crate::links::hazards::Hazards;
 use crate::links::routes::{Routes, Tables};
 use crate::links::scope::topics_at;
 use crate::links::{CONCURRENCY, client_with_masters};
@@ -28,12 +29,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Primary {
     /// Topics for which a name server gives producers no queue.
     pub closed: BTreeSet<String>,
+    /// Topics of the link that no master has.
+    pub missing: BTreeSet<String>,
     /// Selected topics without a stream.
     pub unfollowed: BTreeSet<String>,
     /// Queues that nobody copies, by topic.
     pub unread: BTreeMap<String, Unread>,
     /// Open transactions in the link's topics; none if a broker does not tell.
     pub transactions: Option<u64>,
+    pub hazards: Hazards,
 }
 
 /// Messages in queues that nobody copies.
@@ -102,10 +106,16 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         None => !followed.contains(&found.source),
     });
     Ok(Primary {
+        missing: moved
+            .iter()
+            .filter(|topic| !tables.values().any(|table| table.contains_key(*topic)))
+            .cloned()
+            .collect(),
         closed: moved.into_iter().filter(is_closed).collect(),
         unfollowed: unfollowed.map(|found| found.topic).collect(),
         unread,
         transactions,
+        hazards: Hazards::read(&client, &tables, &routes).await,
     })
 }
 

@@ -35,6 +35,7 @@ use crate::links::board::LinkBoard;
 use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
 use crate::offsets::groups::{Ends, TopicQueue};
+use crate::offsets::leftovers::clamp_offsets;
 use crate::offsets::needs::{Needs, in_queue, needs};
 use crate::offsets::sync::keeps_groups;
 
@@ -129,7 +130,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         let losses = Losses::find(&self.instances, view, &all, at).await?;
         let is_older =
             |id: &StreamId| view.stream_by_id(*id).is_some_and(|stream| Some(stream.created_at) < emptied_at);
-        if losses.is_of_store || losses.streams.keys().any(is_older) {
+        if losses.is_of_store || losses.is_partial || losses.streams.keys().any(is_older) {
             losses.refill(&self.proposer, &self.instances, at).await?;
         }
         checks.complete.extend(emptied_at.map(|time| (at.clone(), time)));
@@ -161,6 +162,11 @@ impl<P: Proposer + Sync> Refilling<P> {
             }
             // One request tells for all topics that an instance is away.
             try_join_all(link.ends().map(|at| answering_brokers(&self.instances, &view, at))).await?;
+            for at in fillable(link) {
+                let ends = waiting.iter().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
+                let topics = ends.filter(|end| end.instance == *at).map(|end| end.topic.clone()).collect();
+                clamp_offsets(&self.instances, link, at, &topics).await?;
+            }
             let needs = match self.needs(&view, link).await {
                 Err(RequestError { code: ErrorCode::InstanceDenied | ErrorCode::InstanceRefused, why }) => {
                     tracing::warn!(link = %link.spec.name, why, "the refill cannot bring expired messages");
@@ -183,7 +189,7 @@ impl<P: Proposer + Sync> Refilling<P> {
 
     /// Offsets of the groups that a refill is for. None if no operator has asked for it, because it reorders messages.
     async fn needs(&self, view: &State, link: &Link) -> Result<Needs, RequestError> {
-        if !keeps_groups(link) || link.extensions.refilled_at.is_none_or(|at| Some(at) != link.extensions.reset_at) {
+        if !keeps_groups(link) || !link.is_refill_asked() {
             return Ok(Needs::new());
         }
         let way = (&link.primary, link.standby());
@@ -233,7 +239,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         else {
             return Ok(None);
         };
-        let Some(pair) = pair(&view, link, stream) else { return Ok(None) };
+        let Some((pair, member)) = pair(&view, link, stream).zip(stream.link.as_ref()) else { return Ok(None) };
         for at in fillable(link) {
             let losses = Losses::find(&self.instances, &view, &pair, at).await?;
             if !losses.streams.is_empty() {
@@ -246,6 +252,18 @@ impl<P: Proposer + Sync> Refilling<P> {
         };
         if is_moving(&stream.spec.source) || is_moving(&stream.spec.target) {
             return Err(RequestError::new(ErrorCode::Busy, "the failover of another link has to end first"));
+        }
+        for (before, topic) in view.links_at(&view.topic_at(link, &member.topic, &link.primary)) {
+            // It brings messages that have expired at this link's primary, and that its standby may still have.
+            let own = view.link_stream(before, &view.topic_at(before, topic, &before.primary));
+            if before.is_closed(&link.primary)
+                && before.desired == DesiredState::Running
+                && before.is_refill_asked()
+                && own.is_none_or(|stream| stream.comparing_since().is_some())
+                && answering_brokers(&self.instances, &view, &before.primary).await.is_ok()
+            {
+                return Ok(None);
+            }
         }
         for feeder in feeders(&view, link, stream) {
             match self.wait_for(topics, &view, feeder).await {

@@ -6,7 +6,8 @@
 use causeway_core::fault::{Fault, Resolution};
 use causeway_core::ids::StreamId;
 use causeway_core::name::Name;
-use causeway_core::partition::Partition;
+use causeway_core::overlap::Overlap;
+use causeway_core::partition::{Partition, ResolvedFault};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::{Endpoint, QueueId};
@@ -40,7 +41,7 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
             (
                 &stream.spec.target,
                 partition.target.clone(),
-                partition.overlap().map_or(0, |overlap| overlap.target_end),
+                valid_overlap(view, stream, partition).map_or(0, |overlap| overlap.target_end),
                 None,
             )
         };
@@ -71,11 +72,21 @@ pub fn shows_loss(view: &State, stream: &Stream, partition: &Partition, at: &Nam
             && matches!(past.resolution, Resolution::Restart { .. })
             && standby_since().is_some_and(|since| since <= past.at)
     });
-    let went_back = partition
-        .overlap()
+    let went_back = valid_overlap(view, stream, partition)
         .zip(partition.checkpoint.as_ref())
         .is_some_and(|(overlap, checkpoint)| checkpoint.target_next < overlap.copies_from);
     partition.fault.as_ref().is_some_and(|raised| is_loss(&raised.fault)) || was_restarted || (went_back && !is_source)
+}
+
+/// The overlap of a partition, unless the opposite one was restarted since, which gives up what its queue has lost.
+fn valid_overlap<'a>(view: &State, stream: &Stream, partition: &'a Partition) -> Option<&'a Overlap> {
+    let overlap = partition.overlap()?;
+    let is_restart =
+        |past: &ResolvedFault| past.at > overlap.at && matches!(past.resolution, Resolution::Restart { .. });
+    let mut back = view.opposite_of(stream).into_iter().flat_map(|opposite| view.partitions_of(opposite.id));
+    let is_given_up =
+        back.any(|(id, back)| back.resolved.iter().any(is_restart) && back.source(id).queue_id() == partition.target);
+    (!is_given_up).then_some(overlap)
 }
 
 impl Expected<'_> {

@@ -63,6 +63,13 @@ impl Outlived {
     }
 }
 
+fn is_plain_copy(record: &Record) -> bool {
+    record
+        .property(PROPERTY)
+        .and_then(|value| Provenance::parse(value).ok())
+        .is_some_and(|copy| copy.kind == Kind::Copy)
+}
+
 /// One queue, and what was found in it.
 pub(super) struct Scan<Q> {
     is_primary: bool,
@@ -76,6 +83,8 @@ pub(super) struct Scan<Q> {
     /// From this offset on, messages are copied although they have expired at the other side.
     pub(super) needed_from: i64,
     pub(super) outlived: Option<Outlived>,
+    /// The other side has had the copies that were stored here from this time on.
+    pub(super) passed_on_since: Option<i64>,
     /// Messages that were produced here before this time are not to be copied.
     pub(super) produced_since: i64,
     /// Messages that the other side has, or is not to get.
@@ -128,6 +137,7 @@ impl<Q: Queue> Scan<Q> {
             expired: None,
             needed_from: i64::MAX,
             outlived: None,
+            passed_on_since: None,
             produced_since: 0,
             held: Offsets::default(),
             spans: Spans::default(),
@@ -168,8 +178,9 @@ impl<Q: Queue> Scan<Q> {
             .filter(|limit| born(record) < limit.born_before && record.store_timestamp < limit.stored_before);
         let is_unwanted = self.expired.is_some()
             || self.outlived.is_some_and(|outlived| outlived.covers(record))
+            || self.passed_on_since.is_some_and(|since| since <= record.store_timestamp && is_plain_copy(record))
             || (record.store_timestamp < self.produced_since && record.property(PROPERTY).is_none());
-        self.may_exclude = is_unwanted || self.outlived.is_some();
+        self.may_exclude = is_unwanted || self.outlived.is_some() || self.passed_on_since.is_some();
         if is_unwanted {
             self.held.insert(record.queue_offset..record.queue_offset.saturating_add(1));
         }

@@ -227,6 +227,9 @@ async fn recognise_and_find<P: Proposer>(discovering: &Discovering<P>, stream: &
     if let Some(client) = connect(discovering, way).await? {
         let known = known_queues(&proposer.view(), stream.id);
         let brokers: BTreeSet<&str> = known.iter().map(|queue| queue.broker.as_str()).collect();
+        // Before the route is read: a comparison without a broker that has just returned would copy its messages again.
+        let awaited = if known.is_empty() { awaited_brokers(&proposer.view(), stream) } else { BTreeSet::new() };
+        expect_masters(&client, &stream.spec.source, &awaited.iter().map(String::as_str).collect()).await?;
         let mut route = Arc::unwrap_or_clone(source_route(&client, &stream.spec.source, &brokers).await?);
         if route.brokers.iter().any(|entry| !brokers.contains(&*entry.broker.name)) {
             // Again, because the broker may have registered a moment ago, and proxies show it in routes only.
@@ -235,6 +238,9 @@ async fn recognise_and_find<P: Proposer>(discovering: &Discovering<P>, stream: &
             // A broker that has left since the first route was not examined. It may be the old name of another one.
             let later = source_route(&client, &stream.spec.source, &brokers).await?;
             let is_confirmed = |name: &str| !unconfirmed.contains_key(name) && later.broker(name).is_some();
+            if let Some(doubt) = awaited.iter().find_map(|broker| unconfirmed.get(broker.as_str())) {
+                return Err(doubt.clone());
+            }
             route.brokers.retain(|entry| is_confirmed(&entry.broker.name));
         }
         source = Some((client, route));
@@ -243,6 +249,12 @@ async fn recognise_and_find<P: Proposer>(discovering: &Discovering<P>, stream: &
     let Some(stream) = view.stream_by_id(stream.id) else { return Ok(None) };
     let found = find(discovering, &view, stream, source, target).await;
     doubt.map_or(found, Err)
+}
+
+/// Source brokers of the streams that this one replaces.
+fn awaited_brokers(view: &State, stream: &Stream) -> BTreeSet<String> {
+    let link = view.link_of_stream(stream);
+    link.and_then(|link| link.extensions.brokers.get(&stream.spec.source.instance)).cloned().unwrap_or_default()
 }
 
 /// `route` is that of the source topic, with the client that read it. `recognised` is the result for the target. The

@@ -220,6 +220,11 @@ impl BrokerCheck<'_> {
             missing.retain(|name| expected.contains(name));
         }
         let mut changes = Changes::default();
+        for names in present.chunks(CONCURRENCY) {
+            let outdated =
+                join_all(names.iter().map(async |name| self.has_lost_marks(name).await.then(|| (*name).into())));
+            changes.emptied.extend(outdated.await.into_iter().flatten());
+        }
         for (broker, store) in replaced {
             match self.earlier_name(broker, &missing).await? {
                 Earlier::Found(from) => changes.rename(from, broker, &mut missing),
@@ -266,6 +271,13 @@ impl BrokerCheck<'_> {
             tracing::debug!(instance = %self.instance.spec.name, broker, %error, "not verified");
             Store::Unknown
         })
+    }
+
+    /// True if only checkpoints prove a store: it was emptied and filled again between two looks. Clients know only the
+    /// marks, and would refuse it.
+    async fn has_lost_marks(&self, broker: &str) -> bool {
+        let marks = Vec::from_iter(self.proofs(broker).into_iter().filter(Proof::is_mark));
+        compare(&self.client, broker, &marks).await == Ok(Store::Other)
     }
 
     fn proofs(&self, broker: &str) -> Vec<Proof> {

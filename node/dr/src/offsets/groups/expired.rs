@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::fault::{Fault, Resolution};
+use causeway_core::ids::Timestamp;
 use causeway_core::link::{CopyDirection, Link};
-use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::partition::{Partition, PartitionId, ResolvedFault};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::{QueueId, StartPosition};
@@ -23,7 +25,8 @@ use futures::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Comparison, Ends, GroupLook, Offsets, TopicQueue};
-use crate::offsets::translator::OffsetTranslator;
+use crate::offsets::translator::{OffsetTranslator, is_removed};
+use crate::offsets::way_back::has_new_target;
 
 /// Number of source queues that are examined concurrently.
 const CONCURRENCY: usize = 64;
@@ -39,6 +42,7 @@ struct Subject<'a> {
     /// Queues of the target topic that have ended or are retired.
     gone: Vec<QueueId>,
     offsets: BTreeSet<i64>,
+    is_at_standby: bool,
 }
 
 #[derive(Default)]
@@ -139,6 +143,7 @@ fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -
                 back: Vec::new(),
                 gone: gone.clone(),
                 offsets: BTreeSet::new(),
+                is_at_standby: link.is_closed(from),
             };
             subjects.entry(place(partition.source(id).queue_id())).or_insert_with(new).there.push((id, partition));
         }
@@ -147,6 +152,29 @@ fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -
         }
     }
     subjects
+}
+
+/// Source offsets that a partition did not copy again when its target queue had lost everything, or was retired.
+fn before_lost_target(partition: &Partition) -> Option<Range<i64>> {
+    let was_lost = last_restart(partition).is_some_and(|restart| matches!(restart.fault, Fault::TargetLost { .. }));
+    (was_lost || has_new_target(partition)).then_some(0..partition.activations.first()?.from)
+}
+
+/// Number of copied messages that a partition's source has lost, and a time after their copies.
+fn lost_originals(partition: &Partition) -> Option<(i64, Timestamp)> {
+    let restart = last_restart(partition)?;
+    let copied = match restart.fault {
+        Fault::SourceRolledBack { copied, .. } => copied,
+        Fault::SourceDiverged { offset } => offset.saturating_add(1),
+        _ => return None,
+    };
+    Some((copied.saturating_sub(partition.activations.first()?.from), restart.at))
+}
+
+/// None if a comparison has followed it, which says what the other instance has.
+fn last_restart(partition: &Partition) -> Option<&ResolvedFault> {
+    let last = partition.resolved.iter().rfind(|past| matches!(past.resolution, Resolution::Restart { .. }));
+    last.filter(|_| partition.overlap().is_none())
 }
 
 fn open(client: &Client, topic: &str, queue: &QueueId) -> TargetQueue {
@@ -158,7 +186,8 @@ impl Deleted {
         if let Some(known) = self.minimums.get(queue) {
             return Ok(*known);
         }
-        let minimum = open(&ends.target, topic, queue).minimum().await?;
+        let opened = open(&ends.target, topic, queue);
+        let minimum = if is_removed(&opened).await { i64::MAX } else { opened.minimum().await? };
         self.minimums.insert(queue.clone(), minimum);
         Ok(minimum)
     }
@@ -188,14 +217,25 @@ impl Subject<'_> {
                     (OffsetMap::of_link(cluster, id, partition), open(&ends.target, topic, &partition.target));
                 ranges.push(map.copied_before(&target, checkpoint, minimum).await?);
             }
+            // From the primary, they count as never copied.
+            ranges.extend(before_lost_target(partition).filter(|_| self.is_at_standby));
             let Some(overlap) = partition.overlap().filter(|overlap| slowest < overlap.compared.end) else { continue };
             let queues = BTreeSet::from_iter(overlap.spans.iter().map(|span| &span.queue).chain([&partition.target]));
             for queue in queues {
-                ranges.extend(expired_twins(partition, queue, deleted.minimum(ends, topic, queue).await?));
+                let minimum = deleted.minimum(ends, topic, queue).await?;
+                // Messages that a filter drops have no twins either.
+                if minimum > 0 || self.stream.spec.rules.select_everything() {
+                    ranges.extend(expired_twins(partition, queue, minimum));
+                }
             }
             start = Some(partition.start).filter(|_| overlap.compared.start > 0);
         }
         for &(id, partition) in &self.back {
+            if let Some((lost, before)) = lost_originals(partition) {
+                let by_broker = before.0.saturating_add(source.client.clock_ahead(&source.queue.broker).await?);
+                let end = source.client.offset_at(&source.queue, by_broker).await?;
+                ranges.push(end.saturating_sub(lost)..end);
+            }
             let Some(checkpoint) = &partition.checkpoint else { continue };
             if checkpoint.last_copy.is_some_and(|last| slowest <= last.target_offset) {
                 let minimum = deleted.minimum(ends, topic, &partition.source(id).queue_id()).await?;

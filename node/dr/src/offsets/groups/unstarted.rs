@@ -9,9 +9,11 @@ use super::{Compared, Ends, Scope, TopicQueue};
 pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, target, .. }: &mut Compared) -> bool {
     let Scope { view, link, way: (from, to), .. } = *scope;
     let mut added = Vec::new();
-    let has_copies = |partition: &Partition| partition.checkpoint.as_ref().is_some_and(|done| done.last_copy.is_some());
+    let has_messages = |partition: &Partition| partition.checkpoint.as_ref().is_some_and(|done| done.source_next > 0);
     for stream in view.selected_streams_from(link, from).filter(|_| link.is_closed(to)) {
-        for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| has_copies(partition)) {
+        let readers = target.readers(&stream.spec.target.topic).filter_map(|full| ends.target_names.own(full));
+        let readers = Vec::from_iter(readers.map(|group| ends.source_names.full(&group)));
+        for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| has_messages(partition)) {
             let here = TopicQueue { topic: stream.spec.source.topic.clone(), queue: partition.source(id).queue_id() };
             let there = TopicQueue { topic: stream.spec.target.topic.clone(), queue: partition.target.clone() };
             let is_unstarted = |full: &&String| source.groups.get(*full).is_some_and(|at| !at.contains_key(&here));
@@ -21,7 +23,7 @@ pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, tar
                 // If the link wrote it, the primary has had an offset, and has dropped it with the topic.
                 partition.group_offsets.get(&group).is_none_or(|written| !written.explains(found)).then_some(found)
             };
-            let groups = source.readers(&here.topic).filter(is_unstarted).filter(|full| at_target(full) > Some(0));
+            let groups = readers.iter().filter(is_unstarted).filter(|full| at_target(full) > Some(0));
             added.extend(groups.map(|full| (full.clone(), here.clone())));
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::Incarnation;
 use causeway_core::link::GroupTopic;
 use causeway_core::name::Name;
 use causeway_core::state::State;
@@ -45,8 +46,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 self.link.spec.name
             ));
         }
-        // A reset at the primary counts, also for a group that has not consumed there yet.
-        let is_moved = judgement.is_moved || judgement.has_gone_back && self.link.is_closed(source);
+        // A reset at the primary counts, and so do commits there that no comparison has seen happen.
+        let is_moved =
+            judgement.is_moved || (judgement.has_gone_back || judgement.has_advanced) && self.link.is_closed(source);
         let mut at_both = None;
         if is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
             match ends.is_consumed_at_source(group).await {
@@ -97,7 +99,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         plan
     }
 
-    /// Groups that stayed at the standby in a move, and were deleted there. They belong to the primary from now on.
+    /// Groups that stayed at the standby in a move, and were deleted there or lost their offsets. They belong to the
+    /// primary from now on.
     pub(super) async fn deleted_at_standby(&self, ends: &Ends, comparison: &Comparison) -> BTreeMap<GroupTopic, Name> {
         let (link, (source, target)) = (self.link, self.way);
         let has_stayed = |place: &&GroupTopic| link.homes.get(*place) == Some(link.standby());
@@ -109,10 +112,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 deleted.extend(places.take_while(|place| place.group == *group).filter(has_stayed));
             }
         } else if link.is_closed(target) && link.copies_both_ways() && comparison.missing.is_empty() {
-            let absent = comparison
-                .groups
-                .iter()
-                .filter(|(_, look)| !look.is_present && look.standings.iter().any(|at| !at.consumed.is_empty()));
+            let absent = comparison.groups.iter().filter(|(_, look)| {
+                let mut unplaced = look.standings.iter().filter(|at| at.found.is_none() && !at.consumed.is_empty());
+                unplaced.any(|at| !look.is_present || at.consumed.iter().any(|(_, offset)| *offset > 0))
+            });
             for place in absent.map(|(place, _)| place).filter(has_stayed).take(CONCURRENCY) {
                 deleted.extend((ends.is_consumed_at_target(&place.group).await == Ok(false)).then_some(place));
             }
@@ -141,7 +144,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let unconsumed =
             if passed.is_empty() { Vec::new() } else { memory.shared.unconsumed(self.view, group, standing) };
         let known = match known {
-            Some(_) if !unconsumed.is_empty() => known,
+            Some(_) if !unconsumed.is_empty() || self.is_before_restart(standing) => known,
             Some(known) if known < *wanted && passed.start <= known => Some(known.max(*clear.min(&passed.end))),
             None if !passed.is_empty() => Some(*clear.min(&passed.end)),
             known => known,
@@ -180,6 +183,16 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
         }
         Ok(())
+    }
+
+    /// True if a group has yet to reach the position at which a queue was restarted. Only the earlier copies themselves
+    /// tell which of them it has consumed.
+    fn is_before_restart(&self, standing: &TargetOffsets) -> bool {
+        standing.consumed.iter().any(|(id, offset)| {
+            let restarted =
+                self.view.partitions.get(id).filter(|partition| partition.source_incarnation != Incarnation::default());
+            restarted.and_then(|partition| partition.activations.first()).is_some_and(|began| *offset < began.from)
+        })
     }
 
     fn is_copied_back(&self, standing: &TargetOffsets) -> bool {

@@ -47,6 +47,10 @@ enum Sign {
 }
 
 impl Proof {
+    pub(super) fn is_mark(&self) -> bool {
+        matches!(self.sign, Sign::Mark(_))
+    }
+
     fn compare(&self, record: &Record) -> Store {
         let is_same = match &self.sign {
             Sign::Mark(mark) => {

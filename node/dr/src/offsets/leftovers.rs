@@ -1,0 +1,97 @@
+//! Cleans up after deleted topics and groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use causeway_core::link::{Link, MAXIMUM_HOMES};
+use causeway_core::name::Name;
+use causeway_core::state::State;
+use causeway_core::topic::QueueId;
+use causeway_replication::request_error::RequestError;
+use causeway_rocketmq::Error;
+use causeway_runtime::connections::ClientPool;
+use causeway_runtime::group_names::{GroupNames, is_kept};
+use futures::{StreamExt as _, TryStreamExt as _};
+
+use super::groups::{Ends, TopicQueue, offsets};
+use super::needs::needs;
+use super::sync::keeps_groups;
+use crate::links::{CONCURRENCY, client_with_masters};
+
+/// Maximum number of groups that one command forgets.
+const MOST_GROUPS: usize = 1_000;
+
+/// Sets offsets beyond the end of their queue back to it. Brokers of 4.x keep those of a deleted topic, and all brokers
+/// those of a queue that began again. Once the queue has grown, the group would skip its first messages.
+///
+/// # Errors
+/// [`RequestError`] if a broker does not answer. One that refuses is left as it is.
+pub(crate) async fn clamp_offsets(
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    at: &Name,
+    topics: &BTreeSet<String>,
+) -> Result<(), RequestError> {
+    if topics.is_empty() || !keeps_groups(link) {
+        return Ok(());
+    }
+    let ((client, masters), names) = (client_with_masters(instances, at).await?, GroupNames::of(instances.spec(at)));
+    let mut queues = BTreeMap::<_, Vec<_>>::new();
+    for broker in masters {
+        for found in unless_refused(client.committed_offsets(&broker).await)? {
+            if found.offset > 0
+                && topics.contains(&found.topic)
+                && names.own(&found.group).is_some_and(|group| is_kept(link, &group))
+            {
+                let queue = QueueId { broker: broker.to_string(), queue: found.queue };
+                queues.entry(TopicQueue { topic: found.topic, queue }).or_default().push((found.group, found.offset));
+            }
+        }
+    }
+    let clamp = async |place: TopicQueue, groups: Vec<(String, i64)>| {
+        let (_, end) = client.bounds_by_name(&place.queue()).await?;
+        for (group, offset) in groups.into_iter().filter(|(_, offset)| *offset > end) {
+            tracing::info!(instance = %at, group, place.topic, %place.queue, offset, end, "an offset beyond the end of its queue is set back");
+            unless_refused(client.write_offset_by_name(&place.queue(), &group, end.max(0)).await)?;
+        }
+        Ok(())
+    };
+    let clamped = futures::stream::iter(queues).map(|(place, groups)| clamp(place, groups));
+    Ok(clamped.buffer_unordered(CONCURRENCY).map(unless_refused).try_collect().await?)
+}
+
+fn unless_refused<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
+    match result {
+        Err(Error::Refused { .. } | Error::TopicMissing { .. }) => Ok(T::default()),
+        other => other,
+    }
+}
+
+/// Groups that a link knows, and that both instances have deleted. When the link runs out of room, also those that only
+/// the primary has deleted.
+///
+/// # Errors
+/// [`RequestError`] unless every broker of the link returns its offsets.
+pub(crate) async fn deleted_groups(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    link: &Link,
+) -> Result<BTreeSet<String>, RequestError> {
+    let way = (&link.primary, link.standby());
+    let brokers = |at| view.brokers_of_link(link, at).into_iter().map(str::to_owned).collect();
+    let ends = Ends::connect(instances, way).await?;
+    let in_use = needs(&ends, (view, link, way), &brokers(way.0)).await?;
+    let in_use = BTreeSet::from_iter(in_use.values().flat_map(BTreeMap::keys));
+    let (at_standby, mut missing) = offsets(&ends.target, way.1, &brokers(way.1)).await?;
+    if let Some((_, failure)) = missing.pop_first() {
+        return Err(failure);
+    }
+    let (mut known, mut kept, has_room) = (BTreeSet::new(), BTreeSet::new(), link.homes.len() < MAXIMUM_HOMES / 2);
+    for (place, home) in link.homes.iter().filter(|(place, _)| !in_use.contains(&place.group)) {
+        known.insert(&place.group);
+        if (has_room || home == way.1) && at_standby.contains_key(&ends.target_names.full(&place.group)) {
+            kept.insert(&place.group);
+        }
+    }
+    Ok(known.difference(&kept).take(MOST_GROUPS).map(|group| (*group).clone()).collect())
+}
