@@ -1,0 +1,71 @@
+//! Histories in the simulated world.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// Returns the output, as an error if a checker has failed.
+fn life<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_causeway-life")).args(arguments).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+fn with_history(history: &str, command: &str) -> Result<String, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, history).unwrap();
+    life(command.split(' ').chain(file.path().to_str()))
+}
+
+#[track_caller]
+fn passed(result: Result<String, String>) -> String {
+    result.unwrap_or_else(|output| panic!("{output}"))
+}
+
+#[test]
+fn random_histories_pass() {
+    println!("{}", passed(life("search --seeds 6 --seconds 60".split(' '))));
+}
+
+#[test]
+fn the_histories_of_mended_faults_pass() {
+    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("histories")).unwrap();
+    let files = Vec::from_iter(folder.map(|file| file.unwrap().path().display().to_string()));
+    assert!(!files.is_empty());
+    passed(life(["check"].into_iter().chain(files.iter().map(String::as_str))));
+}
+
+#[test]
+fn each_checker_finds_its_defect() {
+    for (defect, checker) in [
+        ("offset-one-ahead", "skipped"),
+        ("copy-without-body", "missing"),
+        ("copy-twice", "twice"),
+        ("batch-reversed", "order"),
+        ("open-never", "pause"),
+        ("standby-created-open", "primary"),
+        ("close-never", "ready"),
+        ("copy-never", "advice"),
+    ] {
+        let found = with_history("seed 1", &format!("replay --log=off --defect={defect}")).unwrap_err();
+        assert!(found.starts_with(checker), "{defect}: {found}");
+    }
+}
+
+#[test]
+fn a_history_repeats_every_request() {
+    let replay = || passed(with_history("seed 2\ntraffic +1\nkill-node node-1 +5", "replay --log=broker=trace"));
+    let first = replay();
+    assert!(first.lines().count() > 1_000 && first == replay());
+}
+
+#[test]
+fn a_failing_history_loses_what_it_does_not_need() {
+    let found = with_history("seed 1 rule\nsend stock 4 +0\nquiet +0", "check --shrink --defect=copy-without-body");
+    assert!(found.as_ref().unwrap_err().contains("\nseed 1\n\n"), "{found:?}");
+}
+
+#[test]
+fn nodes_forget_deleted_topics_and_groups() {
+    passed(life("churn --rounds 2 --topics 5".split(' ')));
+}
