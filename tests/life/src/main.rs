@@ -60,6 +60,7 @@ enum Command {
     },
     /// Run saved histories, and print those that fail
     Check {
+        #[arg(required = true)]
         files: Vec<PathBuf>,
         #[command(flatten)]
         batch: Batch,
