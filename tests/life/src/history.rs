@@ -153,14 +153,30 @@ impl FromStr for Step {
     }
 }
 
+impl FromStr for Setup {
+    type Err = String;
+
+    fn from_str(line: &str) -> Result<Self, String> {
+        let mut words = line.strip_prefix("seed").unwrap_or_default().split_whitespace();
+        let seed = words.next().and_then(|word| word.parse().ok()).ok_or("a history begins with `seed NUMBER`")?;
+        Ok(Self { seed, features: words.map(|word| ValueEnum::from_str(word, false)).collect::<Result<_, _>>()? })
+    }
+}
+
 impl FromStr for History {
     type Err = String;
 
+    /// The error has a line for each fault.
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let mut words = lines.next().and_then(|line| line.strip_prefix("seed")).unwrap_or_default().split_whitespace();
-        let seed = words.next().and_then(|word| word.parse().ok()).ok_or("a history begins with `seed NUMBER`")?;
-        let features = words.map(|word| ValueEnum::from_str(word, false)).collect::<Result<_, _>>()?;
-        Ok(Self { setup: Setup { seed, features }, steps: lines.map(str::parse).collect::<Result<_, _>>()? })
+        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let ((number, first), mut faults) = (lines.next().unwrap_or((1, "")), Vec::new());
+        let mut note = |number: usize, fault: String| faults.push(format!("line {number}: {fault}"));
+        let setup = first.parse().map_err(|fault| note(number, fault));
+        let steps = lines.filter_map(|(number, line)| line.parse().map_err(|fault| note(number, fault)).ok()).collect();
+        match setup {
+            Ok(setup) if faults.is_empty() => Ok(Self { setup, steps }),
+            _ => Err(faults.join("\n")),
+        }
     }
 }

@@ -14,7 +14,7 @@ use causeway_rocketmq::wire::{json, sign};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::world::ADMIN;
 
@@ -22,6 +22,8 @@ pub(crate) const UPDATE_BROKER_CONFIG: i32 = 25;
 pub(crate) const HEARTBEAT: i32 = 34;
 pub(crate) const UPDATE_ACCOUNT: i32 = 50;
 pub(crate) const CLEAN_EXPIRED_QUEUES: i32 = 306;
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A request with these fields.
 macro_rules! frame {
@@ -70,15 +72,23 @@ pub(crate) struct Wire {
     signs: bool,
     timeout: Duration,
     connections: BTreeMap<String, (Box<dyn Stream>, BytesMut)>,
+    heartbeats: BTreeMap<String, Instant>,
 }
 
 impl Wire {
     pub(crate) fn new(signs: bool, timeout: Duration) -> Self {
-        Self { signs, timeout, connections: BTreeMap::new() }
+        Self { signs, timeout, connections: BTreeMap::new(), heartbeats: BTreeMap::new() }
     }
 
-    pub(crate) fn is_connected(&self, address: &str) -> bool {
-        self.connections.contains_key(address)
+    /// True if the caller has to send a heartbeat now. A broker closes the connection of a client that sends none.
+    pub(crate) fn take_heartbeat(&mut self, address: &str) -> bool {
+        let silence = self.heartbeats.get(address).map_or(Duration::MAX, Instant::elapsed);
+        if silence >= 3 * HEARTBEAT_INTERVAL {
+            self.disconnect(address);
+        }
+        let is_due = silence >= HEARTBEAT_INTERVAL || !self.connections.contains_key(address);
+        self.heartbeats.extend(is_due.then(|| (address.to_owned(), Instant::now())));
+        is_due
     }
 
     pub(crate) fn disconnect(&mut self, address: &str) {

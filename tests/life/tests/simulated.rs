@@ -69,3 +69,9 @@ fn a_failing_history_loses_what_it_does_not_need() {
 fn nodes_forget_deleted_topics_and_groups() {
     passed(life("churn --rounds 2 --topics 5".split(' ')));
 }
+
+#[test]
+fn a_bad_history_gets_all_its_faults() {
+    let found = with_history("\u{feff}seed 1\r\nsend milk 4 +0\n\nquiet", "replay").unwrap_err();
+    assert!(found.contains("line 2: ") && found.contains("line 4: ") && !found.contains("line 1"), "{found}");
+}

@@ -91,6 +91,7 @@ impl Life {
         for address in self.addresses(at) {
             self.admin.expect(&address, delete.clone()).await;
         }
+        self.remove_topic(&format!("%RETRY%{group}"), at).await;
     }
 
     pub(super) async fn reset(&mut self, group: &'static str, is_to_end: bool) -> bool {
@@ -122,7 +123,7 @@ impl Life {
     }
 
     async fn connect(&self, wire: &mut Wire, group: &str, at: usize) {
-        for address in Vec::from_iter(self.addresses(at).into_iter().filter(|address| !wire.is_connected(address))) {
+        for address in Vec::from_iter(self.addresses(at).into_iter().filter(|address| wire.take_heartbeat(address))) {
             let topics =
                 Value::from_iter(topics_of(group).iter().map(|topic| json!({ "topic": topic, "subString": "*" })));
             let consumer = json!({

@@ -87,10 +87,10 @@ impl Life {
         if !self.is_at_home() || self.api.call("DELETE", &format!("links/{}", link.name), &Value::Null).await.is_err() {
             return Ok(false);
         }
+        self.send(TOPICS[0], 4).await;
         // "A link that is created again copies nothing back to its source."
         let at_primary = &self.ledger.instances[self.routed];
         self.ledger.give_up(&self.ledger.ids(|id, message| message.origin != self.routed && !at_primary.has_had(id)));
-        self.send(TOPICS[0], 4).await;
         self.api.insist("POST", "links", &link.settings()).await;
         Ok(true)
     }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::links::{Link, OWN_LINK, instance_named};
 use super::{BrokerState, DELIVERIES, EVENTS, Life};
-use crate::act::{BROKERS, GROUPS, TOPICS};
+use crate::act::{BROKERS, GROUPS, INSTANCES, TOPICS};
 use crate::api::{items, text};
 use crate::outcome::{Checked, Checker};
 use crate::wire::Queue;
@@ -160,10 +160,17 @@ impl Life {
             ["link", "sync-settings", name] => {
                 self.api.call("POST", &format!("links/{name}:align"), &json!({})).await.is_ok()
             }
+            ["link", "sync-settings", name, "--with-users"] => {
+                let path = format!("links/{name}:align?with_users=true&without_tls=true");
+                self.api.call("POST", &path, &json!({})).await.is_ok()
+            }
             ["link", "follow-group", name, group, ..] => self.follow_group(name, group).await,
             ["link", "abort", ..] => {
                 let waits_for = text(&link.view["operation"]["waits_for"]);
-                ["could not take over", "has lost"].iter().any(|cause| waits_for.contains(cause))
+                let mut brokers = BROKERS.iter().zip(self.instances[link.primary].brokers);
+                let is_in_vain = link.view["operation"]["step"] == "giving"
+                    && brokers.any(|(name, state)| state == BrokerState::Retired && waits_for.contains(name));
+                (is_in_vain || ["could not take over", "has lost"].iter().any(|cause| waits_for.contains(cause)))
                     && self.api.post(&format!("links/{}:abort", link.name)).await.is_ok()
             }
             ["link", "divergence", ..] => self.decide(false).await?,
@@ -290,6 +297,14 @@ impl Life {
     /// The position of the first message of a queue that the stream's target has not had.
     async fn first_uncopied(&mut self, stream: &Value, broker: usize, id: u64) -> Value {
         let [source, target] = ["source", "target"].map(|end| instance_named(&stream[end]["instance"]));
+        // A restarted queue counts as a new one: messages that return to it are copied again.
+        let [from, to] = [source, target].map(|at| &self.ledger.instances[at]);
+        let is_third = |id| {
+            (0..INSTANCES.len()).any(|at| ![source, target].contains(&at) && self.ledger.instances[at].has_had(id))
+        };
+        self.ledger
+            .exempt
+            .extend(self.ledger.ids(|id, _| from.destroyed.contains(&id) && to.has_had(id) && is_third(id)));
         let mut queues = self.ledger.instances[source].brokers[broker].iter();
         let queue = queues.find(|((topic, queue), _)| stream["source"]["topic"] == *topic && *queue == id);
         let Some(((topic, _), held)) = queue.filter(|_| self.running(source).contains(&broker)) else {

@@ -122,7 +122,7 @@ impl Life {
         let (origin, broker) =
             brokers.into_iter().find(|(at, broker)| self.world.broker_address(*at, *broker) == address)?;
         let (id, wire) = (self.ledger.messages.len(), &mut self.producer.wire);
-        if !wire.is_connected(&address) {
+        if wire.take_heartbeat(&address) {
             let heartbeat = json!({ "clientID": "127.0.0.1@shop", "producerDataSet": [{ "groupName": "shop" }] });
             wire.ask(&address, carrying(frame!(HEARTBEAT), heartbeat)).await?;
         }

@@ -2,9 +2,10 @@
 
 use causeway_rocketmq::wire::code::request;
 
-use super::Life;
 use super::producer::writable;
+use super::{DELIVERIES, Life};
 use crate::act::{Act, TOPICS};
+use crate::history::Feature;
 use crate::ledger::Ids;
 use crate::outcome::Checked;
 use crate::wire::{CLEAN_EXPIRED_QUEUES, frame};
@@ -88,6 +89,12 @@ impl Life {
             if !brokers.any(|contents| contents.contains_key(&(topic, 0))) {
                 self.topics.remove(topic);
                 self.create_topic(topic).await;
+            }
+        }
+        let at = self.links.primary_of(DELIVERIES);
+        if self.setup.has(Feature::Bus) && self.queues(at, &[DELIVERIES]).await.is_empty() {
+            for address in self.addresses(at) {
+                self.put_topic(&address, DELIVERIES, [1, 1, 6]).await;
             }
         }
         Ok(())

@@ -75,7 +75,6 @@ impl Network {
     pub(super) fn set_cut(&self, host: Host, is_cut: bool) {
         self.cut.borrow_mut().retain(|other| *other != host);
         self.cut.borrow_mut().extend(is_cut.then_some(host));
-        self.lines.borrow_mut().retain(|line| line.strong_count() > 0);
         for line in self.lines.borrow().iter().filter_map(Weak::upgrade) {
             let mut line = line.lock().unwrap();
             line.is_cut = self.is_cut(line.hosts);
@@ -105,6 +104,7 @@ impl simulation::Network for Network {
         let (server, accepting) = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
         let hosts = [client, *server];
         let line = Arc::new(Mutex::new(Line { hosts, sent: Default::default(), is_cut: self.is_cut(hosts) }));
+        self.lines.borrow_mut().retain(|line| line.strong_count() > 0);
         self.lines.borrow_mut().push(Arc::downgrade(&line));
         self.last_port.update(|port| port % u16::MAX + 1);
         let from = (if client == Host::Applications { Ipv4Addr::LOCALHOST } else { NODE_HOST }, self.last_port.get());
