@@ -22,6 +22,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Time during which an unreachable master is skipped while a slave serves.
 const AVOID_MASTER: Duration = Duration::from_secs(5);
 
+/// Time without use after which a route makes room for new ones. Nobody asks for those of deleted topics.
+const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
+
 /// Maximum number of cached routes.
 const MAX_TOPICS: usize = 100_000;
 
@@ -132,6 +135,11 @@ impl Directory {
     pub(crate) fn keep(&self, route: Route) -> (Arc<Route>, Vec<Arc<str>>) {
         let route = Arc::new(route);
         let mut routes = lock(&self.routes);
+        if routes.len() == routes.capacity() {
+            routes.retain(|_, cached| cached.due.elapsed() < UNUSED_AFTER);
+            let kept = routes.len();
+            routes.reserve(kept);
+        }
         if routes.len() >= MAX_TOPICS && !routes.contains_key(&route.topic) {
             routes.clear();
         }
@@ -281,6 +289,16 @@ mod tests {
             topic_sys_flag: 0,
         };
         Route { topic: "t".into(), brokers: vec![entry], is_proxied: false, order: None }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unused_routes_make_room() {
+        let directory = Directory::new(&[]);
+        for number in 0..1_000 {
+            directory.keep(Route { topic: number.to_string().into(), ..route(None) });
+            tokio::time::advance(UNUSED_AFTER / 10).await;
+        }
+        assert!(lock(&directory.routes).len() < 100 && directory.peek("991").is_some());
     }
 
     #[test]
