@@ -23,6 +23,9 @@ use crate::roster::Roster;
 /// Time after a step of an operation in which a name server may not show all masters open yet.
 const SETTLING_MILLISECONDS: u64 = 30_000;
 
+/// The same once the operation has seen all routes open. After it, a closed master is one that an operator drains.
+const LATE_ROUTE_MILLISECONDS: u64 = 3_000;
+
 /// Maximum time for which a client keeps its old route while the kind of its consumers is unknown.
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -88,7 +91,9 @@ impl Request<'_> {
     fn is_half_open(&self, part: &Part, told: &Told) -> bool {
         let link = self.link;
         let is_switching = link.operation.as_ref().is_some_and(|operation| operation.kind == OperationKind::Switchover);
-        let is_recent = link.copies_both_ways() && clock::now().0.abs_diff(link.changed_at.0) < SETTLING_MILLISECONDS;
+        let is_opening = phase(link) == Phase::Opening || link.unopened().is_some() || !self.view.has_deadlines();
+        let limit = if is_opening { SETTLING_MILLISECONDS } else { LATE_ROUTE_MILLISECONDS };
+        let is_recent = link.copies_both_ways() && clock::now().0.abs_diff(link.changed_at.0) < limit;
         let is_closed = part.route.brokers.iter().any(|entry| !entry.permission.is_writable());
         is_closed && (is_switching || is_recent && told.sends_to.as_ref() != Some(&part.instance))
     }
