@@ -19,9 +19,10 @@ use std::time::Duration;
 use causeway_api::bus;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::{LinkId, StreamId, Timestamp};
+use causeway_core::ids::{Incarnation, LinkId, StreamId, Timestamp};
 use causeway_core::link::{ChoreCommand, DeletedTopic, Direction, Link, RecoveryCommand};
 use causeway_core::name::Name;
+use causeway_core::partition::Partition;
 use causeway_core::partition::PartitionId;
 use causeway_core::run_state::RunState;
 use causeway_core::source_queue::QueuePhase;
@@ -122,7 +123,9 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         {
             self.commit(ChoreCommand::ForgetGroups { link: link.id, groups }).await;
         }
-        if is_full && !link.is_moving() {
+        if link.is_draining() {
+            self.review_deleted().await;
+        } else if is_full && !link.is_moving() {
             self.review_deleted().await;
             if !self.is_two_way()
                 && let Err(RequestError { why, .. }) = self.refill_copies(memory).await
@@ -265,8 +268,17 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
 
     /// True if a broker of the primary still has the longest queue of the link's other topics; none if it had none.
     async fn has_its_store(&self, broker: &str, memory: &Memory) -> Option<bool> {
-        let others = self.outgoing().filter(|stream| !memory.suspects.contains_key(&stream.id));
-        let queues = others.flat_map(|stream| expected(self.view, stream, &self.link.primary));
+        let (suspects, mut others): (Vec<_>, Vec<_>) =
+            self.outgoing().partition(|stream| memory.suspects.contains_key(&stream.id));
+        others.retain(|stream| has_copied(self.view, stream));
+        // Only a queue that is older than a new store would show that there was another one.
+        if let Some(began) = self.store_began(broker).await
+            && suspects.iter().any(|stream| stream.created_at < began)
+        {
+            let is_original = |(_, partition): (_, &Partition)| partition.source_incarnation == Incarnation::default();
+            others.retain(|stream| stream.created_at < began && self.view.partitions_of(stream.id).all(is_original));
+        }
+        let queues = others.into_iter().flat_map(|stream| expected(self.view, stream, &self.link.primary));
         // Buses and their targets create their topics again.
         let is_proof = |known: &Expected<'_>| {
             self.view.readers.is_empty() || (known.end > 0 && !known.topic.topic.contains(bus::TOPIC_PREFIX))
@@ -275,6 +287,11 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             queues.filter(|known| known.queue.broker == broker && is_proof(known)).max_by_key(|known| known.end)?;
         let losses = Losses::among(&self.context.instances, vec![longest], &self.link.primary).await;
         Some(losses.is_ok_and(|losses| losses.streams.is_empty()))
+    }
+
+    async fn store_began(&self, broker: &str) -> Option<Timestamp> {
+        let client = self.context.instances.connect(&self.link.primary, Purpose::Lookup).await.ok()?;
+        Some(Timestamp(client.store_began(broker).await.ok()??.saturating_sub(client.clock_ahead(broker).await.ok()?)))
     }
 
     /// Finds deleted topics that are in use again, or gone at both instances.

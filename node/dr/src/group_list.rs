@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
 use crate::links::liveness::in_time;
+use crate::observe::content;
 use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
 use crate::offsets::pops::Pops;
 use crate::offsets::skips::{Counter, Skips, SkipsByGroup, StandbyOffsets};
@@ -56,7 +57,19 @@ pub struct Groups {
 /// written offsets has to do for their queues.
 pub async fn groups(context: &Context, link: &Link) -> Result<GroupList, RequestError> {
     expect_kept(link)?;
-    Ok(compare(context, link).await?.list)
+    let mut list = compare(context, link).await?.list;
+    let has_stayed = |group: &&mut GroupView| {
+        link.copies_both_ways() && group.home.as_ref().is_some_and(|home| link.is_closed(home)) && group.why.is_none()
+    };
+    let (staying, at) = (Vec::from_iter(list.items.iter_mut().filter(has_stayed)), &link.primary);
+    // Partitions take some seconds to notice a loss, and these groups would miss its messages.
+    if !staying.is_empty()
+        && let Ok(topics) = content::lost(&context.instances, &context.cluster.view(), link, at).await
+        && !topics.is_empty()
+    {
+        staying.into_iter().for_each(|group| group.why = Some(format!("{at} has lost messages of {}", named(&topics))));
+    }
+    Ok(list)
 }
 
 /// Like [`groups`], also for a link that syncs no offsets now.
@@ -125,9 +138,6 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
             known.recorded = known.recorded.saturating_add(queues);
         }
         for (place, look) in comparison.groups.into_iter().filter(|(place, _)| is_synced(place)) {
-            if look.failure.is_some() && link.extensions.deleted.contains_key(&place.topic) {
-                continue;
-            }
             let known = groups.entry(place.group).or_default();
             if link.is_closed(way.0) {
                 known.ahead = known.ahead.saturating_add(ahead(&look));
@@ -168,7 +178,7 @@ fn recorded(
     comparison: &Comparison,
 ) -> BTreeMap<GroupTopic, usize> {
     let mut recorded: BTreeMap<GroupTopic, usize> = BTreeMap::new();
-    for stream in view.streams_from(&link.spec.name, from) {
+    for stream in view.selected_streams_from(link, from) {
         let Some(member) = &stream.link else { continue };
         let lacking = view.partitions_of(stream.id).filter(|(id, _)| !comparison.compared.contains(*id));
         for group in lacking.flat_map(|(_, partition)| partition.group_offsets.keys()) {
@@ -261,7 +271,11 @@ fn shown(
     });
     let stranded = (stranded > 0).then(|| {
         let (standby, messages) = (link.standby(), counted(stranded, "message"));
-        format!("only {standby} still has {messages} of its backlog: consume them there before the group moves")
+        format!(
+            "only {standby} still has {messages} of its backlog: consume them there before the group moves; if it has \
+             moved: causeway link follow-group {} {name}",
+            link.spec.name
+        )
     });
     GroupView {
         home,

@@ -45,6 +45,11 @@ pub trait Topics {
 
     fn open(&self, topic: &Endpoint, queue: &QueueId) -> impl Future<Output = Result<Self::Queue, RequestError>>;
 
+    /// The readable queues of a topic, if it can have others than those of its partitions.
+    fn queues(&self, _topic: &Endpoint) -> impl Future<Output = Result<Vec<QueueId>, RequestError>> {
+        std::future::ready(Ok(Vec::new()))
+    }
+
     /// Milliseconds by which the clock of a queue's broker is ahead of the cluster's.
     fn clock_ahead(&self, queue: &Self::Queue) -> impl Future<Output = i64>;
 
@@ -90,7 +95,7 @@ pub fn pair<'a>(view: &'a State, link: &Link, stream: &'a Stream) -> Option<Vec<
     (pair.len() == link.copy_directions().len() && pair.iter().all(is_known)).then_some(pair)
 }
 
-/// The queues that [`compare`] reads.
+/// The source and target queues of a [`pair`].
 #[must_use]
 pub fn compared_queues<'a>(view: &State, pair: &[&'a Stream]) -> BTreeSet<(&'a Endpoint, QueueId)> {
     BTreeSet::from_iter(pair.iter().flat_map(|stream| {
@@ -110,7 +115,12 @@ pub async fn compare<T: Topics>(
     link: &Link,
     pair: &[&Stream],
 ) -> Result<Vec<ComparedStream>, RequestError> {
-    let scans = compared_queues(view, pair)
+    let mut queues = compared_queues(view, pair);
+    // Earlier streams may have copied into other queues.
+    if let [Stream { spec, .. }] = pair {
+        queues.extend(topics.queues(&spec.target).await?.into_iter().map(|queue| (&spec.target, queue)));
+    }
+    let scans = queues
         .into_iter()
         .map(async |(topic, id)| Scan::open(topic.instance == link.primary, topics.open(topic, &id).await?, id).await);
     let keeps_bodies = pair.iter().all(|stream| stream.spec.rules.transform == TransformRules::default());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_core::command::Command;
+use causeway_core::command::{Command, NewPartition};
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::StreamId;
@@ -137,6 +137,12 @@ impl Losses {
         committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()))
     }
 
+    /// True if a queue exists, and lacks messages.
+    #[must_use]
+    pub fn are_of_messages(&self) -> bool {
+        !self.brokers.is_empty()
+    }
+
     /// Fails with a sentence about the loss, if there is one.
     ///
     /// # Errors
@@ -217,4 +223,28 @@ pub(crate) async fn expect_whole_target<P: Proposer>(
         losses.refill(proposer, instances, at).await?;
     }
     losses.expect_none(at)
+}
+
+/// Compares a topic again if its comparison has missed messages in these queues, because their broker was away.
+pub(crate) async fn compare_if_missed<P: Proposer>(
+    proposer: &P,
+    source: &Client,
+    stream: &Stream,
+    new: &[NewPartition],
+) -> Result<(), RequestError> {
+    let view = proposer.view();
+    let was_compared = view.partitions_of(stream.id).any(|(_, partition)| partition.overlap().is_some());
+    let is_known = |broker: &str| view.partitions_of(stream.id).any(|(id, part)| part.source_broker(id) == broker);
+    if !was_compared && stream.comparing_since().is_none() {
+        return Ok(());
+    }
+    for partition in new.iter().filter(|partition| !is_known(&partition.source.broker)) {
+        let queue = queue_of(&stream.spec.source.topic, &partition.source);
+        let began = stream.created_at.0.saturating_add(source.clock_ahead(&queue.broker).await?);
+        if source.offset_at(&queue, began).await? > 0 {
+            let committed = proposer.propose(Command::Recovery(RecoveryCommand::Compare { stream: stream.id })).await;
+            return committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()));
+        }
+    }
+    Ok(())
 }

@@ -32,6 +32,7 @@ pub mod progress_board;
 pub mod recognition;
 pub mod reconcile;
 pub mod run_actor;
+mod same_topic;
 pub mod schedule;
 pub mod source_ends;
 pub mod stuck_membership;

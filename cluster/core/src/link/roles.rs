@@ -84,6 +84,12 @@ impl Link {
         })
     }
 
+    /// True from the start of a switchover until it opens an instance. Topics can still join it.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.advancing_switchover().is_some_and(|operation| operation.step != OperationStep::Opening)
+    }
+
     /// Set while a part of the primary may still be closed or fenced after an operation.
     #[must_use]
     pub fn unopened(&self) -> Option<&Unopened> {

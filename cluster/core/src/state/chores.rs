@@ -24,8 +24,17 @@ impl State {
             ChoreCommand::Forget { link, topic, noticed } => self.forget_topic((*link, topic, *noticed)),
             ChoreCommand::Retarget { stream } => self.retarget(*stream, entry),
             ChoreCommand::ForgetGroups { link, groups } => self.forget_groups(*link, groups),
+            ChoreCommand::CheckSource { stream } => self.check_source(*stream),
         };
         Outcome::Recorded { refused: usize::from(done.is_none()) }
+    }
+
+    fn check_source(&mut self, id: StreamId) -> Option<()> {
+        let name = self.stream_by_id(id)?.spec.name.clone();
+        let stream = self.streams.get_mut(&name)?;
+        stream.version = stream.version.saturating_add(1);
+        stream.run_version = stream.version;
+        Some(())
     }
 
     fn forget_groups(&mut self, id: LinkId, groups: &BTreeSet<String>) -> Option<()> {
@@ -68,7 +77,7 @@ impl State {
 
     /// Removes the streams of a deleted topic, and returns the link without it.
     fn without_deleted(&mut self, (id, topic, noticed): (LinkId, &str, Timestamp)) -> Option<Link> {
-        let mut link = self.link_by_id(id).filter(|link| !link.is_moving())?.clone();
+        let mut link = self.link_by_id(id).filter(|link| link.is_draining() || !link.is_moving())?.clone();
         link.extensions.deleted.remove(topic).filter(|deleted| deleted.at == noticed)?;
         self.streams_of_topic(&link, topic).iter().for_each(|name| drop(self.remove_stream(name)));
         Some(link)
@@ -101,10 +110,7 @@ impl State {
     pub(super) fn give_up_history(&mut self, id: StreamId, at: Timestamp) -> Option<()> {
         let stream = self.stream_by_id(id)?;
         let (member, target) = (stream.link.clone()?, stream.spec.target.instance.clone());
-        let link = self.links.get_mut(&member.link)?;
-        let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
-        (link.is_closed(&target) && has_drained)
-            .then(|| _ = link.extensions.given_up.insert(member.topic, (target, at)))
+        give_up(self.links.get_mut(&member.link)?, member.topic, target, at)
     }
 
     /// Queues of a stream's target topic that are in some phases, as the opposite stream knows them.
@@ -176,6 +182,12 @@ impl State {
         }
         Some(())
     }
+}
+
+/// See [`State::give_up_history`].
+pub(super) fn give_up(link: &mut Link, topic: String, holder: Name, at: Timestamp) -> Option<()> {
+    let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
+    (link.is_closed(&holder) && has_drained).then(|| _ = link.extensions.given_up.insert(topic, (holder, at)))
 }
 
 /// Restarts a partition at its checkpoint, with another target queue.

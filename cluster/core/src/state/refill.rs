@@ -28,6 +28,15 @@ impl State {
             RecoveryCommand::Refill { link } => self.refill(link, |_, _| false, entry)?,
             RecoveryCommand::RefillWithout { link, silent } => {
                 self.refill(link, |at, broker| !silent.contains(&(at.clone(), broker.to_owned())), entry)?;
+                // As if the queues of a silent master were retired.
+                if let Some(link) =
+                    self.links.get_mut(link).filter(|link| silent.iter().any(|(at, _)| *at == link.primary))
+                {
+                    let (standby, topics) = (link.standby().clone(), link.extensions.pending.clone());
+                    topics
+                        .keys()
+                        .for_each(|topic| _ = super::chores::give_up(link, topic.clone(), standby.clone(), entry.at));
+                }
             }
             RecoveryCommand::Replace { instance, by } => {
                 return self.keeping_topics(entry, |state| state.replace_instance(instance, by, entry));
@@ -280,7 +289,7 @@ impl State {
             let here = overlap.spans.iter().filter(|span| span.queue == *queue);
             spans.extend(here.map(|span| span.reversed(partition.source(id).queue_id())));
         }
-        let compared = 0..end?;
+        let compared = 0..end.or(spans.iter().map(|span| span.source.end).max())?;
         Some(Arc::new(Overlap { held: vec![compared.clone()], compared, spans, ..Overlap::default() }))
     }
 }

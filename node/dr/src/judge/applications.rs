@@ -29,10 +29,15 @@ fn groups(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     let (unsynced, unselected): (Vec<_>, Vec<_>) =
         counts(|skips| skips.unplaced).partition(|(group, _)| is_kept(link, group));
     let is_counted = |group: &String| skips(facts).is_some_and(|skips| skips.contains_key(group));
+    let is_ahead =
+        |group: &String| skips(facts).and_then(|skips| skips.get(group)).is_some_and(|skips| skips.ahead > 0);
     // The committed state shows these also when the primary is lost.
     let at_standby = link.homes.iter().filter(|(_, home)| *home == link.standby() && !link.copies_both_ways());
-    let at_standby =
-        at_standby.map(|(place, _)| &place.group).filter(|group| is_kept(link, group) && !is_counted(group));
+    let moves = |topic: &String| link.spec.selects(topic) && !link.extensions.deleted.contains_key(topic);
+    let at_standby = at_standby
+        .filter(|(place, _)| moves(&place.topic))
+        .map(|(place, _)| &place.group)
+        .filter(|group| is_kept(link, group) && !is_ahead(group));
     let at_standby = BTreeSet::from_iter(at_standby.cloned());
     let listed = groups.known().into_iter().flat_map(|groups| &groups.list.items);
     let partly =

@@ -1,7 +1,10 @@
 //! Findings about the primary, its topics and their copies.
 
+use std::collections::BTreeSet;
+
 use causeway_core::format::approximate;
 use causeway_core::name::Name;
+use causeway_core::partition::{MAXIMUM_RESOLVED_FAULTS, Partition};
 use causeway_core::rate_limit::RateLimit;
 use causeway_core::run_state::RunState;
 use causeway_core::site::Obstacle;
@@ -11,6 +14,7 @@ use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey};
 
 use super::{Finding, Streams, any};
 use crate::observe::{Fact, Facts};
+use crate::offsets::skips::left_out;
 
 /// Smallest backlog whose duration is estimated. The rate of a link with less says little about its speed.
 const LONG_BACKLOG: u64 = 100_000;
@@ -102,10 +106,18 @@ fn streams(facts: &Facts<'_>) -> Vec<Option<Finding>> {
         with(Progress::Behind).map(Finding::TopicsBehind),
         some(facts.outgoing().filter(|stream| stream.leaves_messages())).map(Finding::QueuesEnded),
         some(facts.outgoing().filter(is_filtered)).map(Finding::TopicsFiltered),
+        some(facts.outgoing().filter(|stream| may_have_left_out(stream))).map(Finding::SkipsUncounted),
         has_unknown_lag.then_some(Finding::LagUnknown),
         obstacle,
         without_way_back.find(|end| end.instance == link.primary).map(|end| Finding::WayBackMissing(end.topic)),
     ]
+}
+
+/// True if a stream may have passed messages without a copy, and without a record of their offsets.
+fn may_have_left_out(stream: &StreamSurvey<'_>) -> bool {
+    let has_forgotten =
+        |partition: &Partition| partition.resolved.len() >= MAXIMUM_RESOLVED_FAULTS && !left_out(partition).is_empty();
+    stream.committed.spec.delivery.dead_letters.is_some() || stream.current().any(|part| has_forgotten(part.committed))
 }
 
 fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
@@ -138,7 +150,9 @@ fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     let is_due = |stream: &StreamSurvey<'_>| view.has_deadlines() && view.needs_retarget(link, stream.committed);
     if view.is_comparing(link) || facts.outgoing().any(is_due) {
         // New streams have no checkpoints that would show a loss.
-        let lost = facts.instances.primary.known().into_iter().flat_map(|primary| primary.missing.clone());
+        let lost = facts.instances.primary.known().into_iter().flat_map(|primary| &primary.missing);
+        let lost =
+            BTreeSet::from_iter(lost.chain(facts.instances.lost_at_primary.known().into_iter().flatten()).cloned());
         return vec![Some(Finding::Comparing(facts.node.comparison.clone())), any(lost, Finding::PrimaryLostMessages)];
     }
     let lacking = facts.outgoing().flat_map(StreamSurvey::current).map(lacking).sum();

@@ -171,6 +171,7 @@ table! {
         [warn    accept  warn    warn    force ] SkipsUnsynced(Counts)
         [warn    accept  warn    warn    force ] SkipsUnselected(Counts)
         [warn    force   warn    warn    refuse] SkipsUnknown(RequestError)
+        [-       warn    warn    warn    -     ] SkipsUncounted(Streams)
         [warn    warn    warn    warn    -     ] NoGroups
         [warn    warn    warn    warn    -     ] GroupsNotSynced(Vec<String>)
         [warn    warn    warn    warn    -     ] GroupsAtStandby(Vec<String>)

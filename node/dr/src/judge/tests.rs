@@ -170,7 +170,7 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_standby = Unknown(away())),
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_primary = Unknown(away())),
         ("order_differs: warn warn warn warn -", |it| {
-            edit(&mut it.instances.primary).hazards.ordered_queues.insert("refunds".to_owned(), 4);
+            edit(&mut it.instances.primary).hazards.ordered_queues.insert("refunds".to_owned(), vec![2..4, 0..2]);
         }),
         ("elections_undo_moves: warn warn warn warn -", |it| {
             edit(&mut it.instances.proof).hazards.dledger.insert(Release::new(4, 9, 7));
@@ -238,6 +238,10 @@ fn each_state_is_one_finding_with_its_verdicts() {
         (": - - - - -", |view| partition(view).queue.phase = QueuePhase::Ended(QueueEnd { begin: 0, end: 3 })),
         ("topics_stopped lag_unknown: refuse refuse warn refuse -", |view| {
             partition(view).fault = Some(RaisedFault { fault: Fault::SourceDiverged { offset: 9 }, since: NOW });
+        }),
+        ("skips_uncounted: - warn warn warn -", |view| {
+            let spec = &mut view.streams.get_mut(&name("dr.refunds")).unwrap().spec;
+            spec.delivery.dead_letters = Some(spec.target.clone());
         }),
         ("no_groups: warn warn warn warn -", |view| link(view).spec.groups.include.clear()),
         ("not_rehearsed: warn - - - -", |view| link(view).extensions.moved_at = None),

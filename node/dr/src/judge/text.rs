@@ -67,6 +67,12 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("producers cannot write to {} at {from}: {}", counted(topics.len(), "topic"), named(topics))
         }
         PrimaryUnopened(why) => format!("a move has not opened all of {from} yet: {why}"),
+        SkipsUncounted(streams) => {
+            format!(
+                "groups can skip more than is counted: dead letters and older skipped messages of {}",
+                streams.named()
+            )
+        }
         TopicsFiltered(streams) => {
             format!("consumers at {to} get only the messages that pass the filter of {}", streams.named())
         }
@@ -289,7 +295,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         ReplicasHideMessages(_) => "empty it before it leads: see the guide \"When something stops\"".to_owned(),
         UsersRefused(_) => format!("causeway link sync-settings {name} --with-users"),
         AdminsRefused(_) | UsersUnknown(_) | PasswordsUnknown(_) => format!("causeway link drift {name} --with-users"),
-        SkipsNeverCopied(_) => format!("let the group consume them at {from} first"),
+        SkipsNeverCopied(_) | SkipsUncounted(_) => format!("let the group consume them at {from} first"),
         SkipsAhead(counts) => follow_group(&counts.first()?.0),
         GroupsAtStandby(groups) => follow_group(groups.first()?),
         SkipsUnselected(_) => {

@@ -317,7 +317,9 @@ pub(super) async fn look_again(
         None => source.groups.keys().any(is_new),
     };
     let is_due = deleted.is_due(moved, std::mem::take(&mut target.has_removed) || only.is_none());
-    if (is_due || has_new) && missing_sources.is_empty() {
+    // A broker can answer a moment before the name servers list it.
+    let is_listed = |broker: &String| ends.source_brokers.iter().any(|listed| **listed == **broker);
+    if (is_due || has_new) && missing_sources.is_empty() && source_brokers.iter().all(is_listed) {
         deleted.read(ends, source.groups.keys().filter(|full| takes_part(full)).cloned().collect()).await;
     }
     let deleted = BTreeSet::from_iter(deleted.names.iter().filter_map(|full| names.own(full)));

@@ -19,6 +19,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::links::CONCURRENCY;
 use crate::offsets::groups::{Comparison, DeletedGroups, Ends, GroupLook, Offsets, TargetOffsets, TopicQueue, offsets};
+use crate::offsets::written::written;
 
 /// Messages that one group would skip, by cause. Upper bounds where a topic is filtered or queues are shared.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -143,7 +144,9 @@ impl Counter<'_> {
         }
         let Some(found) = self.standby.get(self.ends, &place.group, &at.place).min(at.found) else { return 0 };
         // Unconsumed originals can stand before the next copy. Those that have expired are counted as such.
-        let consumed = if is_both_ways && look.expired == 0 { at.reached } else { at.wanted };
+        let is_overtaken =
+            written(self.view, &place.group, at).is_some_and(|own| own.offset < found && !own.explains(found));
+        let consumed = if is_both_ways && look.expired == 0 && !is_overtaken { at.reached } else { at.wanted };
         let consumed = consumed.max(self.own_offset(&place.group, at).unwrap_or(0));
         length(&(at.unconsumed.filter(|_| look.expired == 0).map_or(consumed, |next| next.min(consumed))..found))
     }

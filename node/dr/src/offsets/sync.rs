@@ -18,6 +18,7 @@
 //! If there are more groups than one comparison can serve, those in use come first, and the others get their turn in
 //! the next comparisons.
 
+mod deliveries;
 mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -245,6 +246,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                         written(&now, &place.group, standing).or_else(|| inherited(&now, link, target, standing))
                     };
                     let judgement = judge(&place.group, look, &memory.noted, written, self.link.copies_both_ways());
+                    tracing::trace!(link = %link.spec.name, %target, place.group, ?look, "a group is compared");
                     if !look.standings.iter().all(TargetOffsets::is_settled) {
                         memory.compared.due.add([place.group.clone()]);
                     }
@@ -390,6 +392,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         if homes.is_empty() {
             return Ok(());
         }
+        tracing::debug!(link = %self.link.spec.name, from = %self.way.0, ?homes, seen, "groups get their homes");
         match self.keeping.proposer.propose(Command::SetGroupHomes { link: self.link.id, homes, seen }).await {
             Ok(Outcome::Refused(refusal)) => Err(unsettled(&refusal)),
             Ok(_) => Ok(()),

@@ -161,7 +161,9 @@ fn corrections<'a>(
         let Some(home) = link.homes.get(place) else { continue };
         for standing in &look.standings {
             let known = written(now, &place.group, standing);
-            let reached = standing.found.filter(|found| *found == standing.wanted);
+            let reached = standing
+                .found
+                .filter(|found| *found == standing.wanted || known.is_some_and(|known| known.offset == *found));
             let right = match reached {
                 _ if home != way.0 => None,
                 Some(offset) if known.is_none_or(|known| known.explains(offset)) => {

@@ -89,7 +89,7 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         let is_passed_on = || {
             view.links_at(&Endpoint { instance: at.clone(), topic: topic.clone() })
                 .iter()
-                .any(|(other, _)| other.is_closed(at))
+                .any(|(other, _)| other.is_closed(at) || other.id != link.id && other.is_moving())
         };
         shown.any(|route| route.writable_queues().is_empty()) && !is_passed_on()
     };

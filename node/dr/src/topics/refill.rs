@@ -10,13 +10,13 @@ use std::time::Duration;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
-use causeway_core::link::{Link, RecoveryCommand};
+use causeway_core::link::{ChoreCommand, Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, SlaveReads, Stream};
 use causeway_core::topic::{Endpoint, QueueId};
-use causeway_replication::overlap::loss::shows_loss;
+use causeway_replication::overlap::loss::{expected, shows_loss};
 use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
 use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
@@ -45,6 +45,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Number of streams per check, beside those with a fault. A loss in one leads to a check of all.
 const SAMPLE: usize = 2;
+
+/// Every so many checks, one also reads a topic of the primary.
+const PRIMARY_ROUND: usize = 4;
 
 /// Number of topics that a node reads concurrently.
 const READERS: usize = 8;
@@ -109,7 +112,23 @@ impl<P: Proposer + Sync> Refilling<P> {
                 }
             }
         }
+        if checks.round.is_multiple_of(PRIMARY_ROUND) && view.has_deadlines() {
+            self.check_primary(&view, link, checks.round / PRIMARY_ROUND).await;
+        }
         Checks { round: checks.round.wrapping_add(1), ..checks }
+    }
+
+    /// A waiting pull does not show that its queue has begun again, and has grown to exactly its old length.
+    async fn check_primary(&self, view: &State, link: &Link, turn: usize) -> Option<()> {
+        let own =
+            Vec::from_iter(view.selected_streams_from(link, &link.primary).filter(|stream| self.is_mine(view, stream)));
+        let runs = |stream: &&&Stream| stream.desired == DesiredState::Running && stream.comparing_since().is_none();
+        let stream = own.get(turn.checked_rem(own.len())?).filter(runs)?;
+        let queues = expected(view, stream, &link.primary).filter(|queue| !queue.is_lost).collect();
+        if Losses::among(&self.instances, queues, &link.primary).await.ok()?.are_of_messages() {
+            self.proposer.propose(Command::Chore(ChoreCommand::CheckSource { stream: stream.id })).await.ok()?;
+        }
+        Some(())
     }
 
     async fn check_at(&self, view: &State, link: &Link, at: &Name, checks: &mut Checks) -> Result<(), RequestError> {
@@ -321,6 +340,15 @@ impl Topics for Reading<'_> {
     async fn open(&self, topic: &Endpoint, queue: &QueueId) -> Result<SourceQueue, RequestError> {
         let client = self.instances.connect(&topic.instance, Purpose::Source(SlaveReads::Never)).await?;
         Ok(SourceQueue::new(client, queue_of(&topic.topic, queue)))
+    }
+
+    async fn queues(&self, topic: &Endpoint) -> Result<Vec<QueueId>, RequestError> {
+        let route = self.instances.connect(&topic.instance, Purpose::Lookup).await?.refresh_route(&topic.topic).await?;
+        Ok(route
+            .readable_queues()
+            .iter()
+            .map(|queue| QueueId { broker: queue.broker.to_string(), queue: queue.id })
+            .collect())
     }
 
     async fn clock_ahead(&self, queue: &SourceQueue) -> i64 {

@@ -14,7 +14,7 @@ use causeway_core::command::Command;
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, Timestamp};
-use causeway_core::link::{FoundTopic, Link};
+use causeway_core::link::{FoundTopic, Link, LinkExtensions};
 use causeway_core::name::Name;
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::state::State;
@@ -28,6 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::links::board::{Findings, LinkBoard};
 use crate::links::rounds;
+use crate::offsets::leftovers::clamp_offsets;
 use crate::topics::names;
 use crate::topics::{Topics, look, ways};
 
@@ -157,7 +158,11 @@ async fn follow<P: Proposer>(
 ) -> Findings {
     let mut findings = Findings::default();
     // First, so that a lost source delays neither these nor the search at the primary.
-    let pending = proposer.view().pending_topics(link).collect();
+    let pending = Vec::from_iter(proposer.view().pending_topics(link));
+    // Their streams may create them at the primary, where producers would soon hide old offsets.
+    let topics =
+        pending.iter().map(|found| proposer.view().topic_at(link, &found.topic, &link.primary).topic).collect();
+    let _tried = timeout(INTERVAL, clamp_offsets(instances, link, &link.primary, &topics)).await;
     give_streams(proposer, link, pending, refused, &mut findings).await;
     let back = proposer.view().topics_without_reverse_stream(link);
     give_streams(proposer, link, back, refused, &mut findings).await;
@@ -317,9 +322,11 @@ fn news(view: &State, link: &Link, source: &Name, topics: Topics, findings: &mut
         }
         followed.insert(&stream.spec.source);
     }
-    let deleted = &view.link_by_id(link.id).unwrap_or(link).extensions.deleted;
+    let LinkExtensions { deleted, pending, .. } = &view.link_by_id(link.id).unwrap_or(link).extensions;
     findings.gone.extend(deleted.keys().filter(|topic| link.spec.selects(topic)).cloned());
-    let is_new = |found: &FoundTopic| !followed.contains(&found.source) && !deleted.contains_key(&found.topic);
+    let is_new = |found: &FoundTopic| {
+        !followed.contains(&found.source) && !deleted.contains_key(&found.topic) && !pending.contains_key(&found.topic)
+    };
     selected.into_iter().chain(delayed).filter(is_new).collect()
 }
 

@@ -28,15 +28,20 @@ pub struct Expected<'a> {
     /// Fingerprint of the message before `end`.
     fingerprint: Option<u64>,
     /// True if the committed state already shows a loss.
-    is_lost: bool,
+    pub is_lost: bool,
 }
 
 /// The queues of a stream at one of its instances.
 pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl Iterator<Item = Expected<'a>> {
     open_partitions(view, stream).filter_map(move |(id, partition)| {
-        let (checkpoint, is_lost) = (partition.checkpoint.as_ref()?, shows_loss(view, stream, partition, at));
+        let (checkpoint, is_lost) = (partition.checkpoint.as_ref(), shows_loss(view, stream, partition, at));
+        // A comparison needs all queues, also empty ones.
+        if checkpoint.is_none() && stream.comparing_since().is_none() {
+            return None;
+        }
         let (topic, queue, end, fingerprint) = if stream.spec.source.instance == *at {
-            (&stream.spec.source, partition.source(id).queue_id(), checkpoint.source_next, checkpoint.fingerprint)
+            let (end, fingerprint) = checkpoint.map_or((0, None), |done| (done.source_next, done.fingerprint));
+            (&stream.spec.source, partition.source(id).queue_id(), end, fingerprint)
         } else {
             (
                 &stream.spec.target,
@@ -46,7 +51,7 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
             )
         };
         let copied_to = checkpoint
-            .last_copy
+            .and_then(|done| done.last_copy)
             .filter(|_| stream.spec.target.instance == *at)
             .map_or(0, |copy| copy.target_offset.saturating_add(1));
         Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost })

@@ -201,6 +201,12 @@ impl Client {
             .map(BrokerRuntime::from_json))
     }
 
+    /// Time at which a broker was started, by its own clock. `None` if it does not tell.
+    pub async fn started_at(&self, broker: &str) -> Result<Option<i64>, Error> {
+        let body = self.runtime_table(broker, self.inner.settings.request_timeout).await?;
+        Ok(body.and_then(|body| body.get("table")?.get("bootTimestamp")?.as_str()?.parse().ok()))
+    }
+
     pub(super) async fn runtime_table(&self, broker: &str, timeout: Duration) -> Result<Option<Value>, Error> {
         let client = self.administration();
         let master = client.master_named(broker).await?;

@@ -89,6 +89,12 @@ impl Client {
         Ok(start.stored_at.filter(|time| *time > 0 && start.position > Some(0)))
     }
 
+    /// Store time of the first message that a broker has ever stored. `None` once it has deleted files.
+    pub async fn store_began(&self, broker: &str) -> Result<Option<i64>, Error> {
+        let start = self.log_start(broker).await?;
+        Ok(start.stored_at.filter(|time| *time > 0 && start.position == Some(0)))
+    }
+
     async fn log_start(&self, broker: &str) -> Result<LogStart, Error> {
         let fetch = || async {
             let body = self.runtime_table(broker, self.inner.settings.request_timeout).await?;

@@ -40,11 +40,12 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connections::{ClientPool, Purpose};
-use crate::losses::expect_whole_target;
+use crate::losses::{compare_if_missed, expect_whole_target};
 use crate::proposer::Proposer;
 use crate::status::StatusBoard;
 use crate::supervisor::grpc_topic;
 use crate::supervisor::recognition::recognise;
+use crate::supervisor::same_topic::expect_two_topics;
 use crate::supervisor::schedule::Schedule;
 use crate::supervisor::topic::{TopicRole, expect_masters, settings_of, some, source_route, target_queues};
 use crate::supervisor::topic_type::{PriorityTarget, expect_supported, has_priorities, keeps_numbers, map_priorities};
@@ -307,6 +308,10 @@ async fn find<P: Proposer>(
         Some(_) if target.topic.starts_with(DEAD_LETTER_PREFIX) => TopicRole::Primary,
         Some(_) if bus_topics::at(view, &target.instance).contains(&target.topic) => TopicRole::Primary,
         Some(link) if link.is_closed(&target.instance) => TopicRole::Standby,
+        // The middle of a chain.
+        Some(_) if view.links_at(target).iter().any(|(other, _)| other.is_closed(&target.instance)) => {
+            TopicRole::Standby
+        }
         None if !stream.writes_closed_topics => TopicRole::OfStream,
         _ => TopicRole::Primary,
     };
@@ -328,6 +333,9 @@ async fn find<P: Proposer>(
             queues.clone()
         }
     };
+    if let Some((source, client)) = route.as_ref().zip(target_client.as_ref()).filter(|_| known.is_empty()) {
+        Box::pin(expect_two_topics(&stream.spec, source, client)).await?;
+    }
     let target_topic = match &target_client {
         Some(client) if known.is_empty() => expect_supported(client, target).await?,
         _ => Vec::new(),
@@ -340,7 +348,14 @@ async fn find<P: Proposer>(
         QueueMapping::SameQueue => {
             let copies = |partition: &Partition| !partition.queue.phase.is_over() && !partition.queue.is_replaced();
             let partitions = view.partitions_of(stream.id).filter(|(_, partition)| copies(partition));
-            map_new(&known, partitions.map(|(_, partition)| &partition.target), &queues, &places)
+            // The streams before a refill may have had more queues. Their copies are most likely under the same names.
+            let keeps_names = known.is_empty() && stream.comparing_since().is_some() && queues.is_subset(&places);
+            map_new(
+                &known,
+                partitions.map(|(_, partition)| &partition.target),
+                &queues,
+                if keeps_names { &queues } else { &places },
+            )
         }
         QueueMapping::ShardingKey | QueueMapping::RoundRobin => {
             if stream.lanes.is_empty() {
@@ -353,6 +368,9 @@ async fn find<P: Proposer>(
     let adding = async {
         if new.is_empty() {
             return Ok(());
+        }
+        if let Some(client) = source_client.filter(|_| !known.is_empty()) {
+            Box::pin(compare_if_missed(&discovering.proposer, client, stream, &new)).await?;
         }
         add(discovering, stream, new).await?;
         match &route {

@@ -70,7 +70,7 @@ impl DeletedGroups {
     }
 
     async fn ask(&mut self, ends: &Ends, groups: &BTreeSet<String>) -> Option<()> {
-        let (mut listed, mut is_complete) = (BTreeSet::new(), true);
+        let (mut listed, mut is_complete) = (BTreeSet::new(), !ends.source_brokers.is_empty());
         for broker in &ends.source_brokers {
             if !groups.is_subset(&listed) {
                 let of_broker = ends.source.groups(broker).await.ok()?;

@@ -221,6 +221,10 @@ impl Subject<'_> {
             ranges.extend(before_lost_target(partition).filter(|_| self.is_at_standby));
             let Some(overlap) = partition.overlap().filter(|overlap| slowest < overlap.compared.end) else { continue };
             let queues = BTreeSet::from_iter(overlap.spans.iter().map(|span| &span.queue).chain([&partition.target]));
+            if queues.len() > 1 {
+                // No partition would notice that the others are removed.
+                ends.target.refresh_route(topic).await?;
+            }
             for queue in queues {
                 let minimum = deleted.minimum(ends, topic, queue).await?;
                 // Messages that a filter drops have no twins either.
@@ -228,7 +232,7 @@ impl Subject<'_> {
                     ranges.extend(expired_twins(partition, queue, minimum));
                 }
             }
-            start = Some(partition.start).filter(|_| overlap.compared.start > 0);
+            start = Some(partition.start).filter(|_| overlap.compared.start > 0 && !self.is_at_standby);
         }
         for &(id, partition) in &self.back {
             if let Some((lost, before)) = lost_originals(partition) {

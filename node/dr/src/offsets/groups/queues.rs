@@ -31,17 +31,23 @@ pub(super) struct Queues<'a> {
 impl<'a> Queues<'a> {
     /// `has_topic` selects topics by their names at the source.
     pub(super) fn new(ends: &Ends, scope: &'a Scope<'_>, has_topic: impl Fn(&str) -> bool) -> Self {
-        let streams_back = scope.view.streams_from(&scope.link.spec.name, scope.way.1);
+        let streams_back = scope.view.selected_streams_from(scope.link, scope.way.1);
         let streams_back = streams_back.filter(|stream| has_topic(&stream.spec.target.topic));
         let ways_back = ways_back(scope.view, streams_back, &ends.target_brokers);
         let (mut parts, retired) = scope.parts(&ends.source_brokers, &has_topic, &ways_back);
-        for (place, _) in ways_back.iter().filter(|(_, back)| (scope.includes)(back.partition)) {
+        // Only the partitions of this direction know where a group is among the messages that were compared.
+        let is_known = |back: &WayBack<'_>| {
+            let there = || scope.view.opposite_of(scope.view.stream_by_id(back.id.stream)?);
+            back.partition.overlap().is_none()
+                || there().is_some_and(|there| scope.view.partitions_of(there.id).next().is_some())
+        };
+        for (place, _) in ways_back.iter().filter(|(_, back)| (scope.includes)(back.partition) && is_known(back)) {
             parts.entry(place.clone()).or_default();
         }
         parts.retain(|_, parts| parts.is_empty() || scope.is_kept(parts));
         let streams = scope
             .view
-            .streams_from(&scope.link.spec.name, scope.way.0)
+            .selected_streams_from(scope.link, scope.way.0)
             .filter(|stream| has_topic(&stream.spec.source.topic));
         let common = Common::new(scope.view, streams);
         let mut by_source: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -164,6 +170,14 @@ fn passed(
     });
     let bare_end = bare_ends.reduce(|one, other| Some(one?.max(other?))).flatten();
     let Some(back) = back else { return (bare_end == Some(0)).then_some(Ok(BEFORE_ALL..0)) };
+    // The queue for the copies may not even exist.
+    if !parts.is_empty()
+        && !consumed.contains_key(&back.copies)
+        && back.partition.checkpoint.as_ref().is_none_or(|done| done.last_copy.is_none())
+        && present.is_none()
+    {
+        return Some(Ok(BEFORE_ALL..back.partition.activations.first().map_or(0, |first| first.from)));
+    }
     let is_at_start = bare_end.is_some() || consumed.get(&back.copies) == Some(&0);
     Some(back.passed(found, consumed, present)?.map(|passed| {
         let begins = passed.is_empty() && (present.is_none() || is_at_start && passed.start == 0);
@@ -187,10 +201,8 @@ impl Scope<'_> {
     ) -> (BTreeMap<TopicQueue, Vec<Part<'_>>>, BTreeMap<TopicQueue, Retired>) {
         let mut retired: BTreeMap<TopicQueue, Retired> = BTreeMap::new();
         let mut parts: BTreeMap<TopicQueue, Vec<Part<'_>>> = BTreeMap::new();
-        for stream in self
-            .view
-            .streams_from(&self.link.spec.name, self.way.0)
-            .filter(|stream| has_topic(&stream.spec.source.topic))
+        for stream in
+            self.view.selected_streams_from(self.link, self.way.0).filter(|stream| has_topic(&stream.spec.source.topic))
         {
             let [source, target] = [&stream.spec.source.topic, &stream.spec.target.topic];
             let topic = stream.link.as_ref().map_or(source.as_str(), |member| member.topic.as_str());

@@ -1,6 +1,7 @@
 //! Computes how far a group can move at the target, or why it stays.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Incarnation;
@@ -15,7 +16,7 @@ use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 
-use super::{CONCURRENCY, SyncState, Visitor};
+use super::{CONCURRENCY, SyncState, Visitor, deliveries};
 use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::End;
 use crate::offsets::policy::Judgement;
@@ -49,6 +50,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         // A reset at the primary counts, and so do commits there that no comparison has seen happen.
         let is_moved =
             judgement.is_moved || (judgement.has_gone_back || judgement.has_advanced) && self.link.is_closed(source);
+        if is_moved && judgement.has_gone_back {
+            // Offsets also go back with a queue that begins again.
+            for (standing, _) in &judgement.due {
+                let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
+                if let Err(RequestError { why, .. }) = self.expect_copies(&queue, standing).await {
+                    return leave(why);
+                }
+            }
+        }
         let mut at_both = None;
         if is_moved && self.link.copies_both_ways() && !memory.idle.is_idle(group, End::Source) {
             match ends.is_consumed_at_source(group).await {
@@ -71,7 +81,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         });
         let mut plan = Plan { why: at_both.or(not_taken), ..Plan::default() };
         let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
-            let step = self.step(ends, memory, group, &standing, known).await;
+            let step = self.limited_step(ends, memory, group, &standing, known).await;
             (standing, step)
         });
         let mut steps = steps.buffer_unordered(CONCURRENCY);
@@ -84,7 +94,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 Ok(Advance::Others(offset)) => {
                     let why = format!(
                         "somebody else's message stands at offset {offset} of {topic} {queue} at {target}, and the \
-                         group has not consumed it"
+                         group has not consumed it; to skip it: causeway link follow-group {} {group}",
+                        self.link.spec.name
                     );
                     (Some(offset), Some(why))
                 }
@@ -123,6 +134,45 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
     }
 
+    async fn limited_step(
+        &self,
+        ends: &Ends,
+        memory: &SyncState,
+        group: &str,
+        standing: &TargetOffsets,
+        known: Option<i64>,
+    ) -> Result<Advance, RequestError> {
+        let step @ (Advance::To(to) | Advance::Others(to)) = self.step(ends, memory, group, standing, known).await?;
+        // Other links would take a step over expired messages for their consumption. Consumers need no such step.
+        if let Some(found) = standing.found.filter(|found| *found < to)
+            && self.is_passed_on(standing)
+            && to <= ends.target.minimum_offset(&standing.place.queue()).await?
+        {
+            return Ok(Advance::To(found));
+        }
+        let Some((from, lost_at)) = known.zip(self.link.extensions.lost_at).filter(|_| self.link.spec.delayed) else {
+            return Ok(step);
+        };
+        let row = self.row(standing);
+        let others = from..if to <= row.end { to.min(row.start) } else { to };
+        Ok(Box::pin(deliveries::limit((ends, self.view), standing, others, lost_at)).await?.map_or(step, Advance::To))
+    }
+
+    /// True for a group with a backlog at the standby, whose offset at the primary goes on to other standbys.
+    fn is_passed_on(&self, standing: &TargetOffsets) -> bool {
+        let end = |id| Some(self.view.partitions.get(id)?.checkpoint.as_ref()?.source_next);
+        let topic = || Endpoint { instance: self.way.1.clone(), topic: standing.place.topic.clone() };
+        self.link.is_closed(self.way.0)
+            && standing.consumed.iter().any(|(id, offset)| Some(*offset) < end(id))
+            && self.view.links_at(&topic()).iter().any(|(other, _)| other.id != self.link.id)
+    }
+
+    /// Target offsets that are known to hold only copies.
+    fn row(&self, standing: &TargetOffsets) -> Range<i64> {
+        let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
+        only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row())
+    }
+
     /// Computes the offset that the group can move to now, from the one last known at the target. Moving back needs no
     /// check. The first offset in a queue needs none either, unless the topic is copied back: the group may still have
     /// to consume messages that were produced at the target. It skips those whose copies it has consumed.
@@ -137,7 +187,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
         let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
         // Brokers delete offsets with their topic. Those of the old topic would skip messages of a new one.
-        if standing.found.is_none() && written(self.view, group, standing).is_some() {
+        if standing.found.is_none()
+            && (written(self.view, group, standing).is_some() || self.link.is_closed(self.way.0))
+        {
             self.expect_copies(&queue, standing).await?;
         }
         // The way back passes the copies of a retired queue, although the group cannot consume their originals.
@@ -167,8 +219,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         consumed.extend(retired.iter().map(|(partition, offset)| (partition, *offset)));
         consumed.extend(unconsumed.iter().map(|partition| (partition, 0)));
         let known = memory.shared.skip(place, &consumed, known).min(*wanted);
-        let only = if let [(id, _)] = standing.consumed.as_slice() { Some(id) } else { None };
-        let row = only.and_then(|id| self.keeping.status.gauge(id)).map_or(0..0, |gauge| gauge.row());
+        let row = self.row(standing);
         // Also if that message has expired here: the next comparison would set the group back to it.
         let to = standing.unconsumed.map_or(*wanted, |next| next.clamp(known, *wanted));
         OffsetMap::advance(&consumed, &queue, Reach { from: known, to, clear: *clear, row, passed }).await
@@ -176,8 +227,12 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
 
     async fn expect_copies(&self, queue: &TargetQueue, standing: &TargetOffsets) -> Result<(), RequestError> {
         for (id, partition) in standing.consumed.iter().filter_map(|(id, _)| self.view.partitions.get_key_value(id)) {
-            let Some(last) = partition.checkpoint.as_ref().and_then(|done| done.last_copy) else { continue };
-            if !OffsetMap::new(self.view.cluster.unwrap_or_default(), id, partition).is_intact(queue, last).await? {
+            let map = OffsetMap::new(self.view.cluster.unwrap_or_default(), id, partition);
+            let is_intact = match partition.checkpoint.as_ref().and_then(|done| done.last_copy) {
+                Some(last) => map.is_intact(queue, last).await?,
+                None => standing.wanted <= queue.client.maximum_offset(&queue.queue).await?,
+            };
+            if !is_intact {
                 let why = format!("{} has lost messages of {}", self.way.1, standing.place.topic);
                 return Err(RequestError::new(ErrorCode::TargetLost, why));
             }

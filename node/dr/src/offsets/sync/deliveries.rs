@@ -1,0 +1,80 @@
+//! Holds a group back at delayed messages that both instances have delivered after a failover.
+//!
+//! Neither is a copy of the other, so no offset translates them. Their times do: the instance that took over has
+//! delivered its message when that was due, and the other one no earlier.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use causeway_core::ids::Timestamp;
+use causeway_core::provenance::{Kind, PROPERTY, Provenance};
+use causeway_core::state::State;
+use causeway_replication::overlap::born;
+use causeway_replication::ports::Queue as _;
+use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::{TargetQueue, queue_of};
+use causeway_rocketmq::wire::record::Record;
+
+use crate::offsets::groups::{Ends, TargetOffsets};
+
+/// Number of target messages that one call reads, and that one request does.
+const LONGEST_WALK: i64 = 1_024;
+const PULL: u32 = 32;
+
+/// Time by which brokers may differ in delivering the same message, in ms.
+const MARGIN: i64 = 5_000;
+
+/// The target offset in a range at which a group has to stop for now; none if it may pass the whole range.
+pub(super) async fn limit(
+    (ends, view): (&Ends, &State),
+    standing: &TargetOffsets,
+    range: Range<i64>,
+    lost_at: Timestamp,
+) -> Result<Option<i64>, RequestError> {
+    let unconsumed = if range.is_empty() { Vec::new() } else { next_messages(ends, view, standing).await? };
+    if unconsumed.is_empty() {
+        return Ok(None);
+    }
+    let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
+    let mut next = range.start;
+    while next < range.end.min(range.start.saturating_add(LONGEST_WALK)) {
+        let read = queue.read(next, PULL, Duration::ZERO).await?;
+        let is_due = |record: &&Record| unconsumed.iter().any(|first| may_follow(record, first, lost_at));
+        let after = read.records.last().map_or(read.bounds.minimum, |last| last.queue_offset.saturating_add(1));
+        if let Some(stop) =
+            read.records.iter().find(is_due).map(|due| due.queue_offset).or((after <= next).then_some(next))
+        {
+            return Ok(Some(stop).filter(|stop| *stop < range.end));
+        }
+        next = after;
+    }
+    Ok(Some(next).filter(|next| *next < range.end))
+}
+
+/// The first unconsumed message of each source queue.
+async fn next_messages(ends: &Ends, view: &State, standing: &TargetOffsets) -> Result<Vec<Record>, RequestError> {
+    let mut found = Vec::new();
+    for (id, offset) in &standing.consumed {
+        let Some((stream, partition)) = view.stream_by_id(id.stream).zip(view.partitions.get(id)) else { continue };
+        if !partition.queue.phase.is_over() {
+            let queue = queue_of(&stream.spec.source.topic, &partition.source(id).queue_id());
+            let offset = ends.source.minimum_offset(&queue).await?.max(*offset);
+            found.extend(ends.source.pull_one(&queue, offset).await?.message_at(offset).cloned());
+        }
+    }
+    Ok(found)
+}
+
+/// True if the source may have delivered a message of the target too, and not before `first`.
+fn may_follow(record: &Record, first: &Record, lost_at: Timestamp) -> bool {
+    let is_earlier = |record| born(record) < lost_at.0;
+    let is_later = first.store_timestamp <= record.store_timestamp.max(lost_at.0).saturating_add(MARGIN);
+    match record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok()) {
+        Some(copy) => copy.kind == Kind::Delayed && (is_later || is_earlier(first)),
+        None => {
+            is_later
+                && is_earlier(record)
+                && ["DELAY", "TIMER_OUT_MS"].iter().any(|name| record.property(name).is_some())
+        }
+    }
+}
