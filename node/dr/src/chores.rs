@@ -272,8 +272,8 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             self.outgoing().partition(|stream| memory.suspects.contains_key(&stream.id));
         others.retain(|stream| has_copied(self.view, stream));
         // Only a queue that is older than a new store would show that there was another one.
-        if let Some(began) = self.store_began(broker).await
-            && suspects.iter().any(|stream| stream.created_at < began)
+        if let Some([started, began]) = self.new_store(broker).await
+            && suspects.iter().any(|stream| stream.created_at < started)
         {
             let is_original = |(_, partition): (_, &Partition)| partition.source_incarnation == Incarnation::default();
             others.retain(|stream| stream.created_at < began && self.view.partitions_of(stream.id).all(is_original));
@@ -289,9 +289,12 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         Some(losses.is_ok_and(|losses| losses.streams.is_empty()))
     }
 
-    async fn store_began(&self, broker: &str) -> Option<Timestamp> {
+    /// Times of a broker's start and of its first message, if it has started without any.
+    async fn new_store(&self, broker: &str) -> Option<[Timestamp; 2]> {
         let client = self.context.instances.connect(&self.link.primary, Purpose::Lookup).await.ok()?;
-        Some(Timestamp(client.store_began(broker).await.ok()??.saturating_sub(client.clock_ahead(broker).await.ok()?)))
+        let began = client.store_began(broker).await.ok()??;
+        let (started, ahead) = (client.started_at(broker).await.ok()??, client.clock_ahead(broker).await.ok()?);
+        (started <= began).then(|| [started, began].map(|time| Timestamp(time.saturating_sub(ahead))))
     }
 
     /// Finds deleted topics that are in use again, or gone at both instances.

@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
 use crate::links::board::GroupRemarks;
+use crate::links::content;
 use crate::links::liveness::in_time;
-use crate::observe::content;
 use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
 use crate::offsets::pops::Pops;
 use crate::offsets::skips::{Counter, Skips, SkipsByGroup, StandbyOffsets};

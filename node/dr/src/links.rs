@@ -10,6 +10,7 @@
 pub mod board;
 pub mod bus_topics;
 pub mod census;
+pub(crate) mod content;
 pub mod fence;
 pub(crate) mod group_settings;
 pub mod hazards;

@@ -1,7 +1,6 @@
 //! Reads the facts that the [judge](crate::judge) needs. Each is known, unknown with a cause, or was not asked for.
 //! Every read has a timeout.
 
-pub(crate) mod content;
 pub mod proof;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +24,7 @@ use crate::context::{Asker, Context};
 use crate::delayed::backlog::{self, Waiting};
 use crate::group_list::{self, Groups};
 use crate::links::board;
+use crate::links::content;
 use crate::links::liveness::{answering_brokers, in_time};
 use crate::settings::admission::{self, Admission};
 use crate::settings::own_groups::keep_own_groups;

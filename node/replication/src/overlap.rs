@@ -117,7 +117,9 @@ pub async fn compare<T: Topics>(
 ) -> Result<Vec<ComparedStream>, RequestError> {
     let mut queues = compared_queues(view, pair);
     // Earlier streams may have copied into other queues.
-    if let [Stream { spec, .. }] = pair {
+    if let [Stream { spec, .. }] = pair
+        && view.has_deadlines()
+    {
         queues.extend(topics.queues(&spec.target).await?.into_iter().map(|queue| (&spec.target, queue)));
     }
     let scans = queues

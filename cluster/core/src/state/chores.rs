@@ -110,7 +110,10 @@ impl State {
     pub(super) fn give_up_history(&mut self, id: StreamId, at: Timestamp) -> Option<()> {
         let stream = self.stream_by_id(id)?;
         let (member, target) = (stream.link.clone()?, stream.spec.target.instance.clone());
-        give_up(self.links.get_mut(&member.link)?, member.topic, target, at)
+        let link = self.links.get_mut(&member.link)?;
+        let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
+        (link.is_closed(&target) && has_drained)
+            .then(|| _ = link.extensions.given_up.insert(member.topic, (target, at)))
     }
 
     /// Queues of a stream's target topic that are in some phases, as the opposite stream knows them.
@@ -182,12 +185,6 @@ impl State {
         }
         Some(())
     }
-}
-
-/// See [`State::give_up_history`].
-pub(super) fn give_up(link: &mut Link, topic: String, holder: Name, at: Timestamp) -> Option<()> {
-    let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
-    (link.is_closed(&holder) && has_drained).then(|| _ = link.extensions.given_up.insert(topic, (holder, at)))
 }
 
 /// Restarts a partition at its checkpoint, with another target queue.

@@ -28,14 +28,10 @@ impl State {
             RecoveryCommand::Refill { link } => self.refill(link, |_, _| false, entry)?,
             RecoveryCommand::RefillWithout { link, silent } => {
                 self.refill(link, |at, broker| !silent.contains(&(at.clone(), broker.to_owned())), entry)?;
-                // As if the queues of a silent master were retired.
                 if let Some(link) =
                     self.links.get_mut(link).filter(|link| silent.iter().any(|(at, _)| *at == link.primary))
                 {
-                    let (standby, topics) = (link.standby().clone(), link.extensions.pending.clone());
-                    topics
-                        .keys()
-                        .for_each(|topic| _ = super::chores::give_up(link, topic.clone(), standby.clone(), entry.at));
+                    give_up_drained(link);
                 }
             }
             RecoveryCommand::Replace { instance, by } => {
@@ -289,7 +285,7 @@ impl State {
             let here = overlap.spans.iter().filter(|span| span.queue == *queue);
             spans.extend(here.map(|span| span.reversed(partition.source(id).queue_id())));
         }
-        let compared = 0..end.or(spans.iter().map(|span| span.source.end).max())?;
+        let compared = 0..end.or(spans.iter().map(|span| span.source.end).max().filter(|_| self.has_deadlines()))?;
         Some(Arc::new(Overlap { held: vec![compared.clone()], compared, spans, ..Overlap::default() }))
     }
 }
@@ -304,4 +300,16 @@ pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
     let other = link.other_instance(at).clone();
     let homes = link.homes.iter_mut().filter(|(place, _)| link.extensions.pending.contains_key(&place.topic));
     homes.for_each(|(_, home)| *home = other.clone());
+}
+
+/// Keeps a comparison from bringing back what the last switchover has copied to a master that is gone. Later messages
+/// of the standby may never have reached it.
+fn give_up_drained(link: &mut Link) {
+    let (standby, past) = (link.standby().clone(), &mut link.extensions);
+    let Some(moved_at) = past.moved_at.filter(|_| past.lost_at < past.moved_at) else { return };
+    for topic in past.pending.keys() {
+        if past.given_up.get(topic).is_none_or(|(_, until)| *until < moved_at) {
+            past.given_up.insert(topic.clone(), (standby.clone(), moved_at));
+        }
+    }
 }

@@ -24,13 +24,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::links::client_with_masters;
+use crate::links::content;
 use crate::links::fence::Fence;
 use crate::links::liveness::if_gone;
 use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
 use crate::moves::draining::{Arrivals, drain, parts};
 use crate::moves::opening::{Changed, Shortfall, unusable};
-use crate::observe::content;
 use crate::observe::proof::prove;
 use crate::text::named;
 

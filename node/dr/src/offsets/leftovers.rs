@@ -60,6 +60,19 @@ pub(crate) async fn clamp_offsets(
     Ok(clamped.buffer_unordered(CONCURRENCY).map(unless_refused).try_collect().await?)
 }
 
+/// The same for those of some topics that the primary lacks. Its producers would soon hide their old offsets.
+pub(crate) async fn clamp_missing(
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    mut topics: BTreeSet<String>,
+) -> Result<(), RequestError> {
+    if !topics.is_empty() {
+        let (client, _) = client_with_masters(instances, &link.primary).await?;
+        client.topics().await?.iter().for_each(|topic| _ = topics.remove(topic));
+    }
+    clamp_offsets(instances, link, &link.primary, &topics).await
+}
+
 fn unless_refused<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
     match result {
         Err(Error::Refused { .. } | Error::TopicMissing { .. }) => Ok(T::default()),

@@ -347,6 +347,7 @@ impl Topics for Reading<'_> {
         Ok(route
             .readable_queues()
             .iter()
+            .filter(|queue| route.broker(&queue.broker).is_some_and(|entry| entry.broker.master.is_some()))
             .map(|queue| QueueId { broker: queue.broker.to_string(), queue: queue.id })
             .collect())
     }

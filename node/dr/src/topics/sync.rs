@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::links::board::{Findings, LinkBoard};
 use crate::links::rounds;
-use crate::offsets::leftovers::clamp_offsets;
+use crate::offsets::leftovers::clamp_missing;
 use crate::topics::names;
 use crate::topics::{Topics, look, ways};
 
@@ -159,10 +159,9 @@ async fn follow<P: Proposer>(
     let mut findings = Findings::default();
     // First, so that a lost source delays neither these nor the search at the primary.
     let pending = Vec::from_iter(proposer.view().pending_topics(link));
-    // Their streams may create them at the primary, where producers would soon hide old offsets.
     let topics =
         pending.iter().map(|found| proposer.view().topic_at(link, &found.topic, &link.primary).topic).collect();
-    let _tried = timeout(INTERVAL, clamp_offsets(instances, link, &link.primary, &topics)).await;
+    let _tried = timeout(INTERVAL, clamp_missing(instances, link, topics)).await;
     give_streams(proposer, link, pending, refused, &mut findings).await;
     let back = proposer.view().topics_without_reverse_stream(link);
     give_streams(proposer, link, back, refused, &mut findings).await;

@@ -37,7 +37,13 @@ pub(super) async fn limit(
     }
     let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
     let mut next = range.start;
-    while next < range.end.min(range.start.saturating_add(LONGEST_WALK)) {
+    // Earlier messages of the target cannot hold the group back.
+    let since = unconsumed.iter().map(|first| born(first).min(first.store_timestamp).saturating_sub(MARGIN)).min();
+    if let Some(since) = since.filter(|since| *since > lost_at.0 && range.end - next > PULL.into()) {
+        next = next.max(ends.target.offset_at(&queue.queue, since).await?);
+    }
+    let end = range.end.min(next.saturating_add(LONGEST_WALK));
+    while next < end {
         let read = queue.read(next, PULL, Duration::ZERO).await?;
         let is_due = |record: &&Record| unconsumed.iter().any(|first| may_follow(record, first, lost_at));
         let after = read.records.last().map_or(read.bounds.minimum, |last| last.queue_offset.saturating_add(1));
