@@ -19,14 +19,18 @@ pub struct Numbers {
 }
 
 impl Numbers {
+    /// Returns when they can be read: a broker acknowledges a message before it is in its queue.
     pub fn send(&self, numbers: Range<i64>) {
-        let mut line = raw::connect(&self.broker);
+        let (mut line, mut end) = (raw::connect(&self.broker), 0);
         for number in numbers {
             let born = UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap();
             let key = format!(r"UNIQ_KEY\u0001{number:032X}\u0002");
             let header = raw::header(request::SEND_MESSAGE_V2, self.topic, 0, born, &key, false);
-            raw::send(&mut line, &header, number.to_string().as_bytes());
+            let answer = raw::send(&mut line, &header, number.to_string().as_bytes());
+            let answer: Value = serde_json::from_slice(&answer[4..raw::parse(&answer).1]).unwrap();
+            end = answer["extFields"]["queueOffset"].as_str().unwrap().parse::<i64>().unwrap() + 1;
         }
+        becomes(&end, || self.offsets().end.min(end));
     }
 
     fn ask(&self, code: i32, mut fields: Value) -> Option<i64> {

@@ -54,14 +54,14 @@ pub fn header(code: i32, topic: &str, queue: u64, born: u64, properties: &str, b
     )
 }
 
-/// Sends, and sends again while the broker says that it is busy.
-pub fn send(stream: &mut TcpStream, header: &str, body: &[u8]) {
+/// Sends, and sends again while the broker says that it is busy. Returns its answer.
+pub fn send(stream: &mut TcpStream, header: &str, body: &[u8]) -> Vec<u8> {
     let mut answer = Vec::new();
     loop {
         write_frame(stream, header, body);
         read_frame(stream, &mut answer);
         match parse(&answer).0 {
-            0 => return,
+            0 => return answer,
             2 => std::thread::sleep(Duration::from_millis(5)),
             _ => panic!("the broker refused: {}", String::from_utf8_lossy(&answer)),
         }
