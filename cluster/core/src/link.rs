@@ -376,6 +376,8 @@ extensions! {
         806 => given_up: SharedMap<String, (Name, Timestamp)>,
         /// Time at which an operator last asked for a refill. It also brings messages that expired at the standby.
         820 => refilled_at: Option<Timestamp>,
+        /// Messages that its groups may skip in the latest switchover of its site.
+        821 => accepted_skips: u64,
     }
 }
 

@@ -258,4 +258,6 @@ pub enum SiteCommand {
     EndWait { site: Name, version: u64, stage: u32 },
     /// Blocks those of these links that still wait for their stage.
     Block { site: Name, version: u64, links: BTreeSet<Name> },
+    /// Sets the number of messages that the groups of a link may skip when its stage comes.
+    Accept { link: Name, skipped: u64 },
 }

@@ -1,5 +1,6 @@
 //! Sites: groups of links that move together, stage by stage. The state machine starts the stages.
 
+pub mod next_stage;
 pub mod preview;
 pub mod readiness;
 pub mod stage_timer;

@@ -11,7 +11,7 @@ use causeway_dr::context::Context;
 use causeway_dr::links::bus_topics;
 use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::moves::{deadline, driver};
-use causeway_dr::sites::stage_timer;
+use causeway_dr::sites::{next_stage, stage_timer};
 use causeway_dr::topics::{self, refill};
 use causeway_dr::{chores, delayed, failover_rule, monitor, offsets, settings, settings_sync};
 use causeway_replication::clock;
@@ -163,6 +163,11 @@ impl Background {
         self.keep(table::RECALLS, |on| delayed::recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::DEADLINES, |on| deadline::enforce(on.cluster, clock::now()));
         self.keep(table::LINK_CHORES, |on| on_own_thread(|| chores::keep(on.cluster, on.dr)));
+        self.keep(table::NEXT_STAGE, |on| {
+            on_own_thread(|| {
+                next_stage::keep_checking(on.dr, Automation { cluster: Arc::new(on.cluster), user: next_stage::USER })
+            })
+        });
         self.keep(table::STAGE_TIMER, |on| stage_timer::end_waits(on.cluster));
         self.keep(table::DRIFT_WATCH, |on| on_own_thread(|| settings::watch(on.cluster, on.instances, on.dr.links)));
         self.keep(table::FINISHED_RETRIES, |on| {

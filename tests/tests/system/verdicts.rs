@@ -106,14 +106,31 @@ fn a_site_adds_up_a_late_start_and_a_group_that_no_link_selects() {
     expect(&pair, &format!("{switchover} 41"), 0, "2 of 2 links are there");
 }
 
-#[test]
-fn a_site_that_was_blocked_judges_its_later_stages_again() {
+fn site_of_two_stages() -> Pair {
     let (pair, _) = lagging(2);
     for (number, link) in [(0, "dr"), (1, "first")] {
         pair.run(&format!("link create {link} --from source --to target --include {}", topic(number)));
         wait_synced(&pair, &format!("/v1/links/{link}/groups"), "source");
     }
     pair.run("site create east --stage first --stage dr");
+    pair
+}
+
+#[test]
+fn a_later_stage_skips_no_more_than_was_accepted() {
+    for (offset, state) in [(80, "moved"), (81, "blocked")] {
+        let pair = site_of_two_stages();
+        commit(&pair.target.stub.address(), 0, 80);
+        wait_skipped(&pair, 10);
+        pair.run("site switchover east --route-seconds 8 --accept-skipped 10 --no-wait");
+        commit(&pair.target.stub.address(), 0, offset);
+        wait(&pair.node, "/v1/sites/east", state, |site| site["operation"]["links"][1]["state"] == state);
+    }
+}
+
+#[test]
+fn a_site_that_was_blocked_judges_its_later_stages_again() {
+    let pair = site_of_two_stages();
     pair.run("site switchover east --route-seconds 3 --no-wait");
     pair.run("link abort first");
     commit(&pair.target.stub.address(), 0, 100);

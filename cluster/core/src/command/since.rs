@@ -3,6 +3,7 @@
 use super::{AUDITED_SINCE, Command, fits_v6};
 use crate::extension;
 use crate::link::RecoveryCommand;
+use crate::site::SiteCommand;
 use crate::version::LAST_FROZEN_VERSION;
 
 impl Command {
@@ -18,7 +19,7 @@ impl Command {
         match self {
             Self::CreateStream { spec } if spec.name().is_long() => 6,
             Self::PutStream { spec, .. } if spec.name.is_long() => 6,
-            Self::Site(crate::site::SiteCommand::Block { .. }) => 8,
+            Self::Site(SiteCommand::Block { .. } | SiteCommand::Accept { .. }) => 8,
             Self::Initialise { .. }
             | Self::NodeStarted { .. }
             | Self::PutInstance { .. }

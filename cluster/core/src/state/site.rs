@@ -63,6 +63,11 @@ impl State {
                 }
                 Ok(self.keep_operation(site, operation))
             }
+            SiteCommand::Accept { link, skipped } => {
+                let link = self.links.get_mut(link).ok_or_else(|| Refusal::NoSuchLink(link.clone()))?;
+                link.extensions.accepted_skips = *skipped;
+                Ok(Outcome::Done)
+            }
             SiteCommand::EndWait { site, version, stage } => {
                 let waits = |operation: &&SiteOperation| {
                     operation.request.kind == OperationKind::Failover

@@ -34,6 +34,9 @@ pub(super) fn describe(view: &State, command: &SiteCommand) -> AuditedChange {
         SiteCommand::Block { site, links, .. } => {
             AuditedChange::new("site.block", site, Value::Null, json!({ "links": links }))
         }
+        SiteCommand::Accept { link, skipped } => {
+            AuditedChange::new("link.limit_skips", link, Value::Null, json!({ "skipped_messages": skipped }))
+        }
         SiteCommand::Abort { site, .. } => AuditedChange::new("site.abort", site, Value::Null, Value::Null),
         // Proposed only by nodes, not by users.
         SiteCommand::EndWait { site, .. } => AuditedChange::new("cluster.change", site, Value::Null, Value::Null),

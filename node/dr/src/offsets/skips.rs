@@ -43,6 +43,11 @@ impl Skips {
 
 pub type SkipsByGroup = BTreeMap<String, Skips>;
 
+/// The sum without groups that have no offsets at the standby: new ones get them within seconds.
+pub(crate) fn lasting(all: &SkipsByGroup) -> u64 {
+    all.values().map(|skips| skips.total() - skips.unplaced).fold(0, u64::saturating_add)
+}
+
 /// Offsets at the standby by full group name. They are read before those of the primary, because an offset that the
 /// link writes between the two reads would seem to be ahead.
 pub(crate) struct StandbyOffsets(BTreeMap<String, Offsets>);

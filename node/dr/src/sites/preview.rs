@@ -7,7 +7,7 @@ use causeway_core::command::Command;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
-use causeway_core::site::{MoveAction, MoveState, Side, Site};
+use causeway_core::site::{MoveAction, MoveState, Side, Site, SiteCommand};
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
@@ -17,6 +17,7 @@ use crate::judge::{Consent, Kind};
 use crate::moves::deadline;
 use crate::moves::plan::switchover::{handed_over, reason_to_wait, waits_because};
 use crate::moves::plan::{Accepted, Move, failover, known_skips, refusal, with_advice};
+use crate::offsets::skips::lasting;
 use crate::text::counted;
 
 /// Signs that a site is not lost. They stop its whole failover; other findings block only their link.
@@ -30,7 +31,7 @@ pub struct LinkPlans {
     pub stopped: BTreeSet<Name>,
     /// Objections to leaving instances that answer.
     pub alive: BTreeSet<String>,
-    /// Commands that have to precede a failover.
+    /// Commands that have to precede the operation.
     preparations: Vec<Command>,
     accepted: Vec<Accepted>,
     reason_to_wait: Option<String>,
@@ -82,6 +83,10 @@ impl LinkPlans {
             self.remarks.extend(one.side_effects());
             self.accepted.extend(one.accepted());
             self.preparations.extend(failover::copy_back(facts).filter(|_| is_failover));
+            let own = facts.instances.groups.known().and_then(|groups| groups.skips.as_ref().ok()).map_or(0, lasting);
+            if !is_failover && facts.asker.whole.has_deadlines() && own != one.link().extensions.accepted_skips {
+                self.preparations.push(Command::Site(SiteCommand::Accept { link: name.clone(), skipped: own }));
+            }
         }
         if !is_failover && self.reason_to_wait.is_none() {
             self.reason_to_wait = reason_to_wait(facts);

@@ -118,6 +118,10 @@ pub const STATUS_WATCH: Restarted =
 pub const STAGE_TIMER: Restarted =
     Restarted { name: "stage_timer", effect: "a link that cannot be opened may hold up the failover of its site" };
 
+/// Counts skipped messages of the links that wait for their stage.
+pub const NEXT_STAGE: Restarted =
+    Restarted { name: "next_stage", effect: "a later stage of a site may skip more messages than were accepted" };
+
 /// Turns late switchovers back.
 pub const DEADLINES: Restarted =
     Restarted { name: "deadlines", effect: "a switchover that cannot finish may keep its topics closed" };

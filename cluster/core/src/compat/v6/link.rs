@@ -77,5 +77,5 @@ frozen! {
         Skip { site: Name, version: u64, links: Vec<Name> },
         Abort { site: Name, version: u64 },
         EndWait { site: Name, version: u64, stage: u32 },
-    } later { Block };
+    } later { Block, Accept };
 }
