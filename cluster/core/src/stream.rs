@@ -252,6 +252,12 @@ extensions! {
 }
 
 impl Stream {
+    /// Makes their owners start them again, with the stream as it is now.
+    pub(crate) fn restart_partitions(&mut self) {
+        self.version = self.version.saturating_add(1);
+        self.run_version = self.version;
+    }
+
     /// Set while the stream waits for a [comparison](crate::overlap) of its topics, and copies nothing. Increases when
     /// a comparison in progress becomes outdated.
     #[must_use]

@@ -261,8 +261,10 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         if view.partitions_of(stream.id).next().is_some() {
             return open_partitions(view, stream).map(|(id, partition)| partition.source_broker(id)).collect();
         }
+        // Only a switchover proves that the new primary had the topic.
+        let has_failed_over = link.undecided || !link.has_drained();
         let is_awaited = may_have_copy
-            && view.opposite_of(stream).is_some_and(|opposite| link.undecided || !has_copied(view, opposite));
+            && view.opposite_of(stream).is_some_and(|opposite| has_failed_over || !has_copied(view, opposite));
         if is_awaited { BTreeSet::new() } else { view.brokers_of_link(link, &link.primary) }
     }
 
@@ -272,11 +274,11 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             self.outgoing().partition(|stream| memory.suspects.contains_key(&stream.id));
         others.retain(|stream| has_copied(self.view, stream));
         // Only a queue that is older than a new store would show that there was another one.
-        if let Some([started, began]) = self.new_store(broker).await
+        if let Some(started) = self.new_store(broker).await
             && suspects.iter().any(|stream| stream.created_at < started)
         {
             let is_original = |(_, partition): (_, &Partition)| partition.source_incarnation == Incarnation::default();
-            others.retain(|stream| stream.created_at < began && self.view.partitions_of(stream.id).all(is_original));
+            others.retain(|stream| stream.created_at < started && self.view.partitions_of(stream.id).all(is_original));
         }
         let queues = others.into_iter().flat_map(|stream| expected(self.view, stream, &self.link.primary));
         // Buses and their targets create their topics again.
@@ -289,12 +291,11 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         Some(losses.is_ok_and(|losses| losses.streams.is_empty()))
     }
 
-    /// Times of a broker's start and of its first message, if it has started without any.
-    async fn new_store(&self, broker: &str) -> Option<[Timestamp; 2]> {
+    /// Time of a broker's start, if it may have started without any message.
+    async fn new_store(&self, broker: &str) -> Option<Timestamp> {
         let client = self.context.instances.connect(&self.link.primary, Purpose::Lookup).await.ok()?;
-        let began = client.store_began(broker).await.ok()??;
         let (started, ahead) = (client.started_at(broker).await.ok()??, client.clock_ahead(broker).await.ok()?);
-        (started <= began).then(|| [started, began].map(|time| Timestamp(time.saturating_sub(ahead))))
+        (!client.has_stored_before(broker, started).await.ok()?).then(|| Timestamp(started.saturating_sub(ahead)))
     }
 
     /// Finds deleted topics that are in use again, or gone at both instances.

@@ -277,12 +277,21 @@ fn shown(
             link.spec.name
         )
     });
+    // An earlier link may have written them, from an instance that had lost the backlog.
+    let overtaken = (ahead > 0 && link.extensions.declared.is_some()).then(|| {
+        let (standby, messages) = (link.standby(), counted(ahead, "message"));
+        format!(
+            "its offsets at the primary are past {messages} of its backlog at {standby}: consume them there before the \
+             group moves; if it has moved: causeway link follow-group {} {name}",
+            link.spec.name
+        )
+    });
     GroupView {
         home,
         queues: standings().count().saturating_add(recorded),
         repeated_messages: if recorded > 0 || failure().is_some() { None } else { repeated.chain([Some(ahead)]).sum() },
         skipped_messages: None,
-        why: stranded.or(remark).or_else(failure).or_else(unknown).or(of_stream),
+        why: stranded.or(remark).or_else(failure).or_else(unknown).or(overtaken).or(of_stream),
         held_back: remarks.held_back.get(&name).cloned(),
         name,
     }

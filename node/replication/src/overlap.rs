@@ -50,6 +50,11 @@ pub trait Topics {
         std::future::ready(Ok(Vec::new()))
     }
 
+    /// True if the queue's broker has the topic with fewer read queues.
+    fn is_removed(&self, _queue: &Self::Queue) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
+
     /// Milliseconds by which the clock of a queue's broker is ahead of the cluster's.
     fn clock_ahead(&self, queue: &Self::Queue) -> impl Future<Output = i64>;
 
@@ -122,9 +127,20 @@ pub async fn compare<T: Topics>(
     {
         queues.extend(topics.queues(&spec.target).await?.into_iter().map(|queue| (&spec.target, queue)));
     }
-    let scans = queues
-        .into_iter()
-        .map(async |(topic, id)| Scan::open(topic.instance == link.primary, topics.open(topic, &id).await?, id).await);
+    let is_unread = |topic: &Endpoint, queue: &QueueId| {
+        let reader = pair.iter().find(|stream| stream.spec.source == *topic);
+        reader
+            .is_some_and(|stream| open_partitions(view, stream).all(|(id, part)| part.source(id).queue_id() != *queue))
+    };
+    let scans = queues.into_iter().map(async |(topic, id)| {
+        let (is_primary, queue) = (topic.instance == link.primary, topics.open(topic, &id).await?);
+        if is_primary && is_unread(topic, &id) && topics.is_removed(&queue).await {
+            // Only the way back has it as its target, which must not hold up the copies to the standby.
+            let end = queue.maximum().await?;
+            return Ok(Scan::new(is_primary, queue, id, end..end, None));
+        }
+        Scan::open(is_primary, queue, id).await
+    });
     let keeps_bodies = pair.iter().all(|stream| stream.spec.rules.transform == TransformRules::default());
     let mut matching = Matching::new(try_join_all(scans).await?, keeps_bodies);
     for stream in pair {
@@ -190,6 +206,12 @@ impl Part<'_> {
         if let Some(checkpoint) = &self.partition.checkpoint {
             scan.held.insert(scan.offsets.start..checkpoint.source_next.min(scan.offsets.end));
             return Ok(());
+        }
+        // As an operator has chosen for a restart.
+        match self.partition.start {
+            StartPosition::Offset(first) => scan.held.insert(scan.offsets.start..first.min(scan.offsets.end)),
+            StartPosition::Latest if !self.partition.resolved.is_empty() => scan.held.insert(scan.offsets.clone()),
+            _ => {}
         }
         let ahead = topics.clock_ahead(&scan.queue).await;
         let by_broker = |time: Timestamp| time.0.saturating_add(ahead);

@@ -1,18 +1,22 @@
 //! Finds the topics in which an instance of a link has lost messages, and has them filled again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::command::{Command, NewPartition};
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::StreamId;
+use causeway_core::ids::{StreamId, Timestamp};
 use causeway_core::link::{Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
+use causeway_core::topic::QueueId;
+use causeway_replication::clock;
 use causeway_replication::overlap::loss::{Expected, expected};
+use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{TargetQueue, queue_of};
 use causeway_rocketmq::{Client, TopicSettings};
@@ -225,26 +229,40 @@ pub(crate) async fn expect_whole_target<P: Proposer>(
     losses.expect_none(at)
 }
 
-/// Compares a topic again if its comparison has missed messages in these queues, because their broker was away.
-pub(crate) async fn compare_if_missed<P: Proposer>(
+/// Compares a topic again if its comparison does not describe these queues: they were in no route, or have lost
+/// messages since.
+pub(crate) async fn compare_if_outdated<P: Proposer>(
     proposer: &P,
     source: &Client,
     stream: &Stream,
     new: &[NewPartition],
 ) -> Result<(), RequestError> {
     let view = proposer.view();
-    let was_compared = view.partitions_of(stream.id).any(|(_, partition)| partition.overlap().is_some());
-    let is_known = |broker: &str| view.partitions_of(stream.id).any(|(id, part)| part.source_broker(id) == broker);
-    if !was_compared && stream.comparing_since().is_none() {
-        return Ok(());
-    }
-    for partition in new.iter().filter(|partition| !is_known(&partition.source.broker)) {
+    // Another node may have added them meanwhile.
+    let known =
+        BTreeSet::from_iter(open_partitions(&view, stream).map(|(id, partition)| partition.source(id).queue_id()));
+    for partition in new.iter().filter(|partition| !known.contains(&partition.source)) {
+        let Some((time, ends)) = expected_end(&view, stream, &partition.source) else { continue };
         let queue = queue_of(&stream.spec.source.topic, &partition.source);
-        let began = stream.created_at.0.saturating_add(source.clock_ahead(&queue.broker).await?);
-        if source.offset_at(&queue, began).await? > 0 {
+        let by_broker = time.0.saturating_add(source.clock_ahead(&queue.broker).await?);
+        if !ends.contains(&source.offset_at(&queue, by_broker).await?) {
             let committed = proposer.propose(Command::Recovery(RecoveryCommand::Compare { stream: stream.id })).await;
             return committed.map(drop).map_err(|error| RequestError::new(ErrorCode::Unavailable, error.to_string()));
         }
     }
     Ok(())
+}
+
+/// The time of a topic's comparison, and where a new source queue of a stream must have ended then.
+fn expected_end(view: &State, stream: &Stream, queue: &QueueId) -> Option<(Timestamp, RangeInclusive<i64>)> {
+    if view.partitions_of(stream.id).next().is_some() {
+        let times = view.partitions_of(stream.id).filter_map(|(_, partition)| Some(partition.overlap()?.at));
+        let time = stream.comparing_since().map(|_| clock::now()).or(times.max())?;
+        return Some((time.max(stream.created_at), 0..=0));
+    }
+    // A new way back leaves out all that the opposite stream had found there.
+    let opposite = view.opposite_of(stream).filter(|_| stream.comparing_since().is_none())?;
+    let overlap =
+        view.partitions_of(opposite.id).find_map(|(_, there)| there.overlap().filter(|_| there.target == *queue))?;
+    (overlap.target_end > 0).then_some((overlap.at, overlap.target_end..=i64::MAX))
 }

@@ -50,6 +50,8 @@ pub(crate) struct Account {
     pub(crate) topics: &'static [&'static str],
     /// The instance that its consumers use.
     pub(crate) home: usize,
+    /// The instance at which it last got a message. Brokers keep no trace of a visit to another one.
+    pub(crate) seen_at: usize,
     pub(crate) consumed: Ids,
     /// Consumed messages that it has to get again, after a reset.
     pub(crate) again: Ids,
@@ -80,6 +82,16 @@ impl Ledger {
         self.given_up.extend(ids);
     }
 
+    /// A refill leaves out old messages that no group needs, if the standby's retention has run.
+    pub(crate) fn give_up_consumed(&mut self) {
+        let is_needed = |id, topic| {
+            let mut readers = self.groups.values().filter(|account| account.topics.contains(&topic));
+            readers.any(|account| !account.consumed.contains(&id) || account.again.contains(&id))
+        };
+        let consumed = self.ids(|id, message| !is_needed(id, message.topic));
+        self.given_up.extend(consumed);
+    }
+
     /// Delayed messages that an instance has not delivered yet.
     pub(crate) fn waiting_at(&self, at: usize) -> Ids {
         self.ids(|id, message| message.origin == at && !self.instances[at].has_had(id))
@@ -99,7 +111,8 @@ impl Ledger {
             let (message, holds) = (&self.messages[id], |at: usize| self.instances[at].present.contains(&id));
             let was_upstream = at == message.origin || at == primary_of(message.topic);
             for account in self.groups.values_mut() {
-                if account.home == at || (was_upstream && !self.instances[account.home].has_had(id)) {
+                let seems_here = account.seen_at == at && at == primary_of(message.topic);
+                if account.home == at || seems_here || (was_upstream && !self.instances[account.home].has_had(id)) {
                     account.excused.insert(id);
                 }
             }
@@ -121,8 +134,9 @@ impl Ledger {
                         }
                         // Refilled messages follow newer ones.
                         let Message { origin, queue, .. } = self.messages[*id];
-                        let is_ordered =
-                            queue.is_some() && !self.instances.iter().any(|any| any.destroyed.contains(id));
+                        let is_ordered = queue.is_some()
+                            && !self.given_up.contains(id)
+                            && !self.instances.iter().any(|any| any.destroyed.contains(id));
                         if is_ordered && let Some(later) = last.insert((origin, queue), id).filter(|last| *last > id) {
                             return Checker::Order.fails(format!("{place} has {id} behind {later}"));
                         }
@@ -145,7 +159,7 @@ impl Ledger {
 
     /// For a group that has consumed all that it can get.
     pub(crate) fn check_group(&self, group: &str) -> Checked {
-        let Account { topics, home, consumed, again, excused, accepted } = &self.groups[group];
+        let Account { topics, home, consumed, again, excused, accepted, .. } = &self.groups[group];
         let sent = self.ids(|_, message| message.is_acknowledged && topics.contains(&message.topic));
         let skipped = &(&(&sent - consumed) | again) - excused;
         if skipped.len() <= *accepted {

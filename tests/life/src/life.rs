@@ -56,6 +56,8 @@ struct Instance {
     known_password: u32,
     /// True after a broker of a primary lost its store, until the next failover.
     has_lost_disks: bool,
+    /// True once its retention has run.
+    has_expired: bool,
 }
 
 struct Life {

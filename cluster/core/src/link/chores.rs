@@ -34,7 +34,7 @@ pub enum ChoreCommand {
     Retarget { stream: StreamId },
     /// Removes the homes and written offsets of deleted groups, which would otherwise fill the link.
     ForgetGroups { link: LinkId, groups: BTreeSet<String> },
-    /// Restarts the partitions of a stream, which then compare the last message that they have read.
+    /// Restarts the partitions of a stream, which then compare the last message that they have read or written.
     CheckSource { stream: StreamId },
 }
 

@@ -8,6 +8,12 @@ use crate::outcome::SwitchRefusal;
 use crate::stream::{CLOCK_MARGIN_MILLISECONDS, DesiredState};
 
 impl Link {
+    /// False from a failover until the next switchover.
+    #[must_use]
+    pub fn has_drained(&self) -> bool {
+        self.extensions.lost_at.is_none() || self.extensions.lost_at < self.extensions.moved_at
+    }
+
     /// The instance that is not the primary.
     #[must_use]
     pub fn standby(&self) -> &Name {

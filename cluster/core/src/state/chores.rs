@@ -14,6 +14,10 @@ use crate::source_queue::QueuePhase;
 use crate::stream::{DesiredState, Stream};
 use crate::topic::{QueueId, StartPosition};
 
+/// Time in which a missing topic is noticed, in ms. So soon after a failover, the instance may have lacked it as a
+/// standby already, and nobody has given up its messages.
+const NOTICED_WITHIN: i64 = 30_000;
+
 impl State {
     pub(super) fn do_chore(&mut self, command: &ChoreCommand, entry: Entry) -> Outcome {
         let done = match command {
@@ -31,10 +35,7 @@ impl State {
 
     fn check_source(&mut self, id: StreamId) -> Option<()> {
         let name = self.stream_by_id(id)?.spec.name.clone();
-        let stream = self.streams.get_mut(&name)?;
-        stream.version = stream.version.saturating_add(1);
-        stream.run_version = stream.version;
-        Some(())
+        self.streams.get_mut(&name).map(Stream::restart_partitions)
     }
 
     fn forget_groups(&mut self, id: LinkId, groups: &BTreeSet<String>) -> Option<()> {
@@ -95,7 +96,10 @@ impl State {
         let (mut link, topic) = (self.without_deleted(deleted)?, deleted.1.to_owned());
         let (standby, other) = (link.standby().clone(), link.other_instance(at).clone());
         link.extensions.pending.insert(topic.clone(), ());
-        link.extensions.given_up.insert(topic, (other, entry.at));
+        let since_failover = link.extensions.lost_at.map(|at| deleted.2.0.saturating_sub(at.0));
+        if link.has_drained() || !since_failover.is_some_and(|time| (0..NOTICED_WITHIN).contains(&time)) {
+            link.extensions.given_up.insert(topic, (other, entry.at));
+        }
         link.extensions.reset_at = Some(entry.at);
         super::refill::expect_gaps(&mut link, &standby, entry);
         if *at == standby {
@@ -111,8 +115,7 @@ impl State {
         let stream = self.stream_by_id(id)?;
         let (member, target) = (stream.link.clone()?, stream.spec.target.instance.clone());
         let link = self.links.get_mut(&member.link)?;
-        let has_drained = link.extensions.lost_at.is_none() || link.extensions.lost_at < link.extensions.moved_at;
-        (link.is_closed(&target) && has_drained)
+        (link.is_closed(&target) && link.has_drained())
             .then(|| _ = link.extensions.given_up.insert(member.topic, (target, at)))
     }
 
@@ -125,7 +128,27 @@ impl State {
 
     /// Queues of a stream's target topic that an operator has given up.
     pub(super) fn retired_targets(&self, stream: &Stream) -> BTreeSet<QueueId> {
-        self.target_queues(stream, |phase| matches!(phase, QueuePhase::Retired(_)))
+        let mut retired = self.target_queues(stream, |phase| matches!(phase, QueuePhase::Retired(_)));
+        // The opposite stream may have begun when their broker was gone.
+        let known = self.target_queues(stream, |_| true);
+        if let Some(link) = self.link_of_stream(stream).filter(|_| !known.is_empty()) {
+            let unknown = || {
+                self.partitions_of(stream.id)
+                    .map(|(_, partition)| &partition.target)
+                    .filter(|queue| !known.contains(queue))
+            };
+            let mut brokers = BTreeSet::from_iter(unknown().map(|queue| &queue.broker));
+            brokers.retain(|broker| self.has_retired(link, &stream.spec.target.instance, broker));
+            retired.extend(unknown().filter(|queue| brokers.contains(&queue.broker)).cloned());
+        }
+        retired
+    }
+
+    /// True if a link has read queues of a broker, and all are given up.
+    fn has_retired(&self, link: &Link, at: &Name, broker: &str) -> bool {
+        let all = self.selected_streams_from(link, at).flat_map(|stream| self.partitions_of(stream.id));
+        let mut read = all.filter(|(id, partition)| partition.source_broker(id) == broker).peekable();
+        read.peek().is_some() && read.all(|(_, partition)| matches!(partition.queue.phase, QueuePhase::Retired(_)))
     }
 
     /// Partitions that copy into retired queues.

@@ -170,8 +170,7 @@ impl State {
         let of_link = |stream: &&mut Stream| stream.is_of_link(&link.spec.name);
         for stream in self.streams.values_mut().filter(of_link) {
             if stream.spec.source.instance == *link.standby() {
-                stream.version = stream.version.saturating_add(1);
-                stream.run_version = stream.version;
+                stream.restart_partitions();
             }
         }
     }

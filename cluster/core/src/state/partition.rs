@@ -193,6 +193,7 @@ impl State {
         if judged.is_some_and(|judged| *judged != raised) {
             return Err(Refusal::FaultChanged(raised.fault));
         }
+        let (was_compared, was_filling) = (partition.overlap().is_some(), partition.lacking() > 0);
         match resolution {
             Resolution::Retry => {}
             Resolution::Skip => {
@@ -221,7 +222,15 @@ impl State {
             partition.resolved.remove(0);
         }
         partition.resolved.push(ResolvedFault { fault: raised.fault, resolution, at });
-        Ok(Outcome::NewEpoch(partition.epoch))
+        let epoch = partition.epoch;
+        if was_compared && partition.overlap().is_none() {
+            // It no longer knows which of the messages that come back to its source are at the target already.
+            self.compare_if_fed(id.stream, |spec| &spec.source, at);
+        }
+        if was_filling {
+            self.compare_if_fed(id.stream, |spec| &spec.target, at);
+        }
+        Ok(Outcome::NewEpoch(epoch))
     }
 
     /// Returns true if a partition starts at a time that was taken from the cluster's clock. Messages are stored by the

@@ -67,7 +67,7 @@ impl State {
     /// other lacks.
     fn reconnect(&mut self, link: &mut Link, standby: &Name, primary: &Name, entry: Entry) {
         self.reset_link(link, entry);
-        link.both_ways_since.get_or_insert(entry.at);
+        super::refill::begin_way_back(link, entry);
         link.extensions.produced_since =
             BTreeMap::from([(standby.clone(), link.produced_since(standby)), (primary.clone(), Timestamp(0))]);
         let (declared, left) = (link.declared().map(Name::clone), link.other_instance(standby).clone());

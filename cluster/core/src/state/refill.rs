@@ -5,21 +5,22 @@
 //! ```
 //!
 //! Two standbys may hold the same message that their primary lacks. So when one begins to copy to the primary, the
-//! others that have not done so yet are compared again.
+//! others that have not done so yet are compared again. So are the links that would pass old messages on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Entry, State, later};
 use crate::checkpoint::Checkpoint;
+use crate::fault::Fault;
 use crate::ids::{StreamId, Timestamp};
 use crate::link::{ComparedPartition, ComparedStream, Link, RecoveryCommand};
 use crate::name::Name;
 use crate::outcome::{Outcome, Refusal, SwitchRefusal};
 use crate::overlap::Overlap;
-use crate::partition::PartitionId;
-use crate::stream::{DesiredState, Stream};
-use crate::topic::QueueId;
+use crate::partition::{Partition, PartitionId, RaisedFault};
+use crate::stream::{DesiredState, Stream, StreamSpec};
+use crate::topic::{Endpoint, QueueId};
 
 impl State {
     pub(super) fn recover(&mut self, command: &RecoveryCommand, entry: Entry) -> Result<Outcome, Refusal> {
@@ -202,6 +203,23 @@ impl State {
         for other in Vec::from_iter(others.map(|other| other.id)) {
             self.compare(other, at);
         }
+        if self.partitions_of(id).any(|(_, partition)| partition.lacking() > 0) {
+            self.compare_onward(id, at);
+        }
+    }
+
+    /// Called when a stream brings old messages. Its target may have passed them on to other links before it lost them.
+    fn compare_onward(&mut self, id: StreamId, at: Timestamp) {
+        let Some(stream) = self.stream_by_id(id).filter(|_| self.has_deadlines()) else { return };
+        let leads_on = |other: &&Stream| {
+            other.spec.target != stream.spec.source
+                && other.comparing_since().is_none()
+                && self.link_of_stream(other).is_some_and(|link| link.spec.selects_stream(other))
+        };
+        let onward = self.streams_reading(&stream.spec.target).into_iter().filter(leads_on);
+        for other in Vec::from_iter(onward.map(|other| other.id)) {
+            self.compare(other, at);
+        }
     }
 
     /// After a rewind, a standby may also lack messages that the partition has left out because they were there.
@@ -214,7 +232,25 @@ impl State {
         let has_left_out = link.copies_both_ways() || link.extensions.reset_at.is_some();
         if self.links_cooperate() && has_left_out && link.is_closed(&stream.spec.target.instance) && !link.is_moving() {
             self.compare(id.stream, entry.at);
+        } else if entry.has_deadlines() && !link.may_fill(&stream.spec.target.instance) {
+            if !self.compare_if_fed(id.stream, |spec| &spec.target, entry.at) {
+                self.compare_onward(id.stream, entry.at);
+            }
+            self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
         }
+    }
+
+    /// Compares a stream if another link writes to one of its ends, and so can bring what that lacks. True if it does.
+    pub(super) fn compare_if_fed(&mut self, id: StreamId, end: fn(&StreamSpec) -> &Endpoint, at: Timestamp) -> bool {
+        let is_fed = self.has_deadlines()
+            && self.stream_by_id(id).is_some_and(|Stream { spec, .. }| {
+                let mut others = self.streams_using(end(spec)).into_iter().filter(|other| other.link.is_some());
+                others.any(|other| ![&spec.source, &spec.target].contains(&&other.spec.source))
+            });
+        if is_fed {
+            self.compare(id, at);
+        }
+        is_fed
     }
 
     fn take_comparison(&mut self, compared: &[ComparedStream], entry: Entry) -> Outcome {
@@ -240,8 +276,7 @@ impl State {
                 self.compare_beside(*id, entry.at);
             }
             stream.extensions.comparing_since = None;
-            stream.version = stream.version.saturating_add(1);
-            stream.run_version = stream.version;
+            stream.restart_partitions();
             self.streams.insert(stream.spec.name.clone(), stream.clone());
             if let Some(link) = self
                 .link_of_stream(&stream)
@@ -290,11 +325,30 @@ impl State {
     }
 }
 
+/// A rewind does not bring back the messages that a comparison had found at a primary, so an operator has to decide.
+fn stop_if_twins_lost(partition: &mut Partition, since: Timestamp) -> Option<()> {
+    let below = partition.overlap()?.copies_from;
+    if partition.checkpoint.as_ref()?.target_next < below {
+        let fault = Fault::TargetLost { queue: partition.target.to_string(), below };
+        partition.fault = Some(RaisedFault { fault, since });
+    }
+    Some(())
+}
+
+/// Lets a link copy in both directions without a move of its own.
+pub(super) fn begin_way_back(link: &mut Link, entry: Entry) {
+    if entry.has_deadlines() && !link.copies_both_ways() {
+        // The offsets of a trial consumer at the standby would be synced to the primary.
+        link.homes.values_mut().for_each(|home| *home = link.primary.clone());
+    }
+    link.both_ways_since.get_or_insert(entry.at);
+}
+
 /// Prepares a link for an instance that lacks messages and offsets in its pending topics.
 pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
     if !link.may_fill(at) {
         // The middle of a chain. The link before it brings its offsets, and may lose its own source meanwhile.
-        link.both_ways_since.get_or_insert(entry.at);
+        begin_way_back(link, entry);
         return;
     }
     let other = link.other_instance(at).clone();

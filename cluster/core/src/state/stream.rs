@@ -179,8 +179,7 @@ impl State {
                 stream.started_at = stream.changed_at;
             }
             stream.desired = desired;
-            stream.version = stream.version.saturating_add(1);
-            stream.run_version = stream.version;
+            stream.restart_partitions();
         }
         let (id, version) = (stream.id, stream.version);
         if starts {

@@ -38,7 +38,12 @@ fn groups(facts: &Facts<'_>) -> Vec<Option<Finding>> {
         .filter(|(place, _)| moves(&place.topic))
         .map(|(place, _)| &place.group)
         .filter(|group| is_kept(link, group) && !is_ahead(group));
-    let at_standby = BTreeSet::from_iter(at_standby.cloned());
+    // A group without offsets at the primary has no others to go on from.
+    let complete = groups.known().map(|groups| &groups.list).filter(|list| list.missing.is_empty());
+    let at_primary = complete.map(|list| BTreeSet::from_iter(list.items.iter().map(|group| &group.name)));
+    let at_standby = BTreeSet::from_iter(
+        at_standby.filter(|group| at_primary.as_ref().is_none_or(|all| all.contains(group))).cloned(),
+    );
     let listed = groups.known().into_iter().flat_map(|groups| &groups.list.items);
     let partly =
         listed.filter(|group| group.why.is_some() || group.repeated_messages.is_none()).map(|group| &group.name);

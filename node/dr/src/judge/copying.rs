@@ -99,8 +99,12 @@ fn streams(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     };
     vec![
         (link.desired == DesiredState::Paused).then_some(Finding::LinkPaused),
-        (facts.node.streams.iter().all(|stream| !link.spec.selects_stream(stream.committed)))
-            .then_some(Finding::NoTopics),
+        (facts
+            .node
+            .streams
+            .iter()
+            .all(|stream| stream.committed.keeps_delayed() || !link.spec.selects_stream(stream.committed)))
+        .then_some(Finding::NoTopics),
         stopped.map(Finding::TopicsStopped),
         with(Progress::Interrupted).map(Finding::TopicsInterrupted),
         with(Progress::Behind).map(Finding::TopicsBehind),

@@ -11,7 +11,7 @@ use causeway_runtime::status::survey::StreamSurvey;
 use super::cluster::by_hand;
 use super::{Counts, Finding, Goal, Private, Question, Streams};
 use crate::context::Asker;
-use crate::observe::Facts;
+use crate::observe::{Fact, Facts};
 use crate::settings::Difference;
 use crate::text::{counted, is_or_are, joined, named};
 
@@ -279,7 +279,11 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             );
             let stopped = facts.node.streams.iter().find(|stream| stream.condition.state == RunState::Faulted);
             let show = stopped.map(|stream| format!("causeway stream show {}", stream.committed.spec.name));
-            listed([fail_over].into_iter().chain(leave_out(facts)).chain(show))
+            // No partition runs, so none can be resolved.
+            let is_waiting = stopped.is_none() && facts.asker.whole.is_comparing(facts.link);
+            let refill =
+                is_waiting.then(|| format!("to compare the queues that are left: causeway link refill {name}"));
+            listed([fail_over].into_iter().chain(leave_out(facts)).chain(show).chain(refill))
         }
         StandbyLacksTopics(_) => format!("unless they are copied again within a minute: causeway link refill {name}"),
         CopiesUnknown(at, _) => format!("causeway instance test {at}"),
@@ -362,8 +366,12 @@ fn retire_missing(facts: &Facts<'_>, stream: &StreamSurvey<'_>) -> Option<String
     let (name, queues) = (&stream.committed.spec.name, stream.current());
     let is_lost =
         facts.instances.lost_at_primary.known().is_some_and(|lost| lost.contains(&stream.committed.spec.source.topic));
+    let all_answer = |silent: &Fact<Vec<String>>| silent.known().is_some_and(Vec::is_empty);
     let missing = queues.filter(|part| match part.figures.as_ref().and_then(|now| now.condition.code) {
-        Some(ErrorCode::Unreachable) => is_lost && facts.instances.silent_at_standby.known().is_some_and(Vec::is_empty),
+        Some(ErrorCode::Unreachable) => {
+            let has_not_begun = part.committed.checkpoint.is_none() && all_answer(&facts.instances.silent_at_primary);
+            (is_lost || has_not_begun) && all_answer(&facts.instances.silent_at_standby)
+        }
         code => code == Some(ErrorCode::TopicMissing),
     });
     let flags = Vec::from_iter(missing.map(|part| format!("--queue {}", part.id.source))).join(" ");

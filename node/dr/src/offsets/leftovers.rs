@@ -7,8 +7,9 @@ use causeway_core::link::{Link, MAXIMUM_HOMES};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::QueueId;
+use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
-use causeway_rocketmq::Error;
+use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -18,10 +19,13 @@ use super::needs::needs;
 use super::sync::keeps_groups;
 use crate::links::{CONCURRENCY, client_with_masters};
 
+/// Time in which a loss is noticed, in ms.
+pub(super) const NOTICED_WITHIN: i64 = 120_000;
+
 /// Maximum number of groups that one command forgets.
 const MOST_GROUPS: usize = 1_000;
 
-/// Sets offsets beyond the end of their queue back to it. Brokers of 4.x keep those of a deleted topic, and all brokers
+/// Sets back offsets beyond the end of their queue. Brokers of 4.x keep those of a deleted topic, and all brokers
 /// those of a queue that began again. Once the queue has grown, the group would skip its first messages.
 ///
 /// # Errors
@@ -50,9 +54,13 @@ pub(crate) async fn clamp_offsets(
     }
     let clamp = async |place: TopicQueue, groups: Vec<(String, i64)>| {
         let (_, end) = client.bounds_by_name(&place.queue()).await?;
+        if groups.iter().all(|(_, offset)| *offset <= end) {
+            return Ok(());
+        }
+        let recent = if end > 0 { first_recent(&client, &place.queue()).await.unwrap_or(end).min(end) } else { 0 };
         for (group, offset) in groups.into_iter().filter(|(_, offset)| *offset > end) {
             tracing::info!(instance = %at, group, place.topic, %place.queue, offset, end, "an offset beyond the end of its queue is set back");
-            unless_refused(client.write_offset_by_name(&place.queue(), &group, end.max(0)).await)?;
+            unless_refused(client.write_offset_by_name(&place.queue(), &group, recent).await)?;
         }
         Ok(())
     };
@@ -60,7 +68,14 @@ pub(crate) async fn clamp_offsets(
     Ok(clamped.buffer_unordered(CONCURRENCY).map(unless_refused).try_collect().await?)
 }
 
-/// The same for those of some topics that the primary lacks. Its producers would soon hide their old offsets.
+/// Offset of the first message that may be newer than a loss.
+async fn first_recent(client: &Client, queue: &Queue) -> Result<i64, Error> {
+    let now = clock::now().0.saturating_add(client.clock_ahead(&queue.broker).await?);
+    client.offset_at(queue, now.saturating_sub(NOTICED_WITHIN)).await
+}
+
+/// Like [`clamp_offsets`], for those of some topics that the primary lacks. Its producers would soon hide their old
+/// offsets.
 pub(crate) async fn clamp_missing(
     instances: &Arc<ClientPool>,
     link: &Link,

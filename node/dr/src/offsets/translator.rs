@@ -104,20 +104,20 @@ impl Question<'_> {
             };
             answers.insert(offset, answer.map_err(|failure| failure.why));
         }
-        if answers.values().any(Result::is_err) && is_removed(&self.copies).await {
-            // No group consumes these copies any more, so their offsets place none.
-            answers.retain(|_, answer| answer.is_ok());
-        }
         if matches!(self.wanted, Wanted::Passed) && answers.values().any(|answer| *answer == Ok(None)) {
             let oldest = async { places.passed(&self.copies, checkpoint, self.copies.minimum().await?).await };
             answers.insert(OLDEST, oldest.await.map(Some).map_err(|failure| failure.why));
+        }
+        if answers.values().any(Result::is_err) && is_removed(&self.copies).await {
+            // No group consumes these copies any more, so their offsets place none.
+            answers.retain(|_, answer| answer.is_ok());
         }
         answers
     }
 }
 
 /// True if the queue's broker has the topic with fewer read queues.
-pub(super) async fn is_removed(TargetQueue { client, queue }: &TargetQueue) -> bool {
+pub(crate) async fn is_removed(TargetQueue { client, queue }: &TargetQueue) -> bool {
     let route = client.route(&queue.topic).await;
     route.is_ok_and(|route| route.broker(&queue.broker).is_some_and(|entry| entry.read_queues <= queue.id))
 }

@@ -71,13 +71,19 @@ impl WayBack<'_> {
         present: Option<i64>,
     ) -> Option<Result<Range<i64>, String>> {
         let answers = found.get(self.id)?;
+        let overlap = self.partition.overlap().filter(|_| !has_new_target(self.partition));
+        // Messages that both instances had get no copies, so none would show that the group has passed them.
+        let after_held = |end| {
+            overlap
+                .and_then(|overlap| overlap.held.iter().find(|held| held.contains(&end)))
+                .map_or(end, |held| held.end)
+        };
         let end = match answers.get(consumed.get(&self.copies)?)?.clone().transpose() {
-            Some(end) => end,
+            Some(end) => end.map(after_held),
             None => answers.get(&OLDEST)?.clone().map(|oldest| oldest.min(present).unwrap_or(0)),
         };
-        let is_compared = self.partition.overlap().is_some() && !has_new_target(self.partition);
         let began = self.partition.activations.first().map(|first| first.from);
-        let first = if is_compared { Some(BEFORE_ALL) } else { began };
+        let first = if overlap.is_some() { Some(BEFORE_ALL) } else { began };
         Some(end.map(|end| first.unwrap_or(end)..end))
     }
 

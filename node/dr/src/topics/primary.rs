@@ -155,6 +155,8 @@ pub(crate) async fn unread<'a>(
             let (first, end) = client.bounds_by_name(&queue).await?;
             let copied =
                 partition.and_then(|partition| partition.checkpoint.as_ref()).map_or(0, |done| done.source_next);
+            // A shorter queue has begun again.
+            let copied = if end < copied { 0 } else { copied };
             let messages = u64::try_from(end.saturating_sub(first.max(copied))).unwrap_or(0);
             if !is_known {
                 unread.unknown = unread.unknown.saturating_add(messages);

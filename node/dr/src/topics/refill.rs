@@ -16,11 +16,11 @@ use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, SlaveReads, Stream};
 use causeway_core::topic::{Endpoint, QueueId};
-use causeway_replication::overlap::loss::{expected, shows_loss};
+use causeway_replication::overlap::loss::{Expected, expected, shows_loss};
 use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
 use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
-use causeway_replication::rocketmq::{SourceQueue, queue_of};
+use causeway_replication::rocketmq::{SourceQueue, TargetQueue, queue_of};
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::group_names::is_kept;
 use causeway_runtime::losses::{Losses, wait_for_dispatch};
@@ -38,6 +38,7 @@ use crate::offsets::groups::{Ends, TopicQueue};
 use crate::offsets::leftovers::clamp_offsets;
 use crate::offsets::needs::{Needs, in_queue, needs};
 use crate::offsets::sync::keeps_groups;
+use crate::offsets::translator::is_removed;
 
 /// Time between two looks for streams that wait, and between two checks of a standby.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
@@ -118,15 +119,19 @@ impl<P: Proposer + Sync> Refilling<P> {
         Checks { round: checks.round.wrapping_add(1), ..checks }
     }
 
-    /// A waiting pull does not show that its queue has begun again, and has grown to exactly its old length.
+    /// A waiting pull does not show that its queue has begun again, and has grown to exactly its old length. And the
+    /// way back is idle, so it is slow to miss its copies.
     async fn check_primary(&self, view: &State, link: &Link, turn: usize) -> Option<()> {
         let own =
             Vec::from_iter(view.selected_streams_from(link, &link.primary).filter(|stream| self.is_mine(view, stream)));
-        let runs = |stream: &&&Stream| stream.desired == DesiredState::Running && stream.comparing_since().is_none();
-        let stream = own.get(turn.checked_rem(own.len())?).filter(runs)?;
-        let queues = expected(view, stream, &link.primary).filter(|queue| !queue.is_lost).collect();
-        if Losses::among(&self.instances, queues, &link.primary).await.ok()?.are_of_messages() {
-            self.proposer.propose(Command::Chore(ChoreCommand::CheckSource { stream: stream.id })).await.ok()?;
+        let runs = |stream: &&Stream| stream.desired == DesiredState::Running && stream.comparing_since().is_none();
+        let stream = *own.get(turn.checked_rem(own.len())?)?;
+        for stream in [stream].into_iter().chain(view.opposite_of(stream)).filter(runs) {
+            let queues =
+                expected(view, stream, &link.primary).filter(|queue| !queue.is_lost).map(Expected::with_copies);
+            if Losses::among(&self.instances, queues.collect(), &link.primary).await.ok()?.are_of_messages() {
+                self.proposer.propose(Command::Chore(ChoreCommand::CheckSource { stream: stream.id })).await.ok()?;
+            }
         }
         Some(())
     }
@@ -313,7 +318,16 @@ impl<P: Proposer + Sync> Refilling<P> {
         let ends = try_join_all(ends).await?;
         let is_through = |now: &Arc<State>| {
             let next = |id| Some(now.partitions.get(id)?.checkpoint.as_ref()?.source_next);
-            view.partitions_of(stream.id).next().is_some() && ends.iter().all(|(id, end)| next(*id) >= Some(*end))
+            // It is compared again when it continues.
+            let has_stopped = |id| {
+                now.has_deadlines()
+                    && now
+                        .partitions
+                        .get(id)
+                        .is_some_and(|partition| partition.fault.is_some() && partition.lacking() > 0)
+            };
+            view.partitions_of(stream.id).next().is_some()
+                && ends.iter().all(|(id, end)| next(*id) >= Some(*end) || has_stopped(*id))
         };
         if timeout(CATCH_UP, self.proposer.watch().wait_for(is_through)).await.is_ok() {
             return Ok(());
@@ -350,6 +364,10 @@ impl Topics for Reading<'_> {
             .filter(|queue| route.broker(&queue.broker).is_some_and(|entry| entry.broker.master.is_some()))
             .map(|queue| QueueId { broker: queue.broker.to_string(), queue: queue.id })
             .collect())
+    }
+
+    async fn is_removed(&self, queue: &SourceQueue) -> bool {
+        is_removed(&TargetQueue { client: queue.client.clone(), queue: queue.queue.clone() }).await
     }
 
     async fn clock_ahead(&self, queue: &SourceQueue) -> i64 {

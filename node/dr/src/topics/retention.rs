@@ -24,7 +24,9 @@ use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::StartPosition;
 use causeway_replication::overlap::{born, open_partitions};
+use causeway_replication::recover::offset_map::OffsetMap;
 use causeway_replication::request_error::RequestError;
+use causeway_replication::rocketmq::TargetQueue;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, Queue};
 use causeway_runtime::group_names::is_kept;
@@ -232,11 +234,17 @@ impl Case<'_> {
                 };
                 was_cleaned(source, target, twin).await?.then_some(restart(StartPosition::Offset(0)))
             }
-            Fault::TargetLost { .. } if !self.link.may_fill(&spec.target.instance) => {
-                let Some(last) = checkpoint.last_copy else { return Ok(None) };
-                let start = StartPosition::Offset(checkpoint.source_next);
-                (self.is_target_restarted() || was_cleaned(target, source, last.source_offset).await?)
-                    .then_some(restart(start))
+            Fault::TargetLost { below, .. } if !self.link.may_fill(&spec.target.instance) => {
+                let is_given_up = match checkpoint.last_copy {
+                    _ if self.is_target_restarted() => true,
+                    Some(last) => was_cleaned(target, source, last.source_offset).await?,
+                    None => false,
+                };
+                // A batch that has revealed the loss is stored.
+                let queue = TargetQueue { client: ends.target.clone(), queue: target.1.clone() };
+                let map = OffsetMap::new(self.view.cluster.unwrap_or_default(), self.id, self.partition);
+                let sent = map.last_before(&queue, below).await?.map_or(0, |last| last.saturating_add(1));
+                is_given_up.then_some(restart(StartPosition::Offset(checkpoint.source_next.max(sent))))
             }
             _ => None,
         })

@@ -8,9 +8,11 @@ use causeway_core::ids::StreamId;
 use causeway_core::name::Name;
 use causeway_core::overlap::Overlap;
 use causeway_core::partition::{Partition, ResolvedFault};
+use causeway_core::provenance::PROPERTY;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::{Endpoint, QueueId};
+use causeway_rocketmq::wire::record::Record;
 
 use super::{from_master, open_partitions};
 use crate::ports::Queue;
@@ -54,6 +56,8 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
             .and_then(|done| done.last_copy)
             .filter(|_| stream.spec.target.instance == *at)
             .map_or(0, |copy| copy.target_offset.saturating_add(1));
+        // A stopped partition does not miss its copies.
+        let end = if partition.fault.is_some() { end.max(copied_to) } else { end };
         Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost })
     })
 }
@@ -108,11 +112,12 @@ impl Expected<'_> {
     pub async fn is_lost<Q: Queue>(&self, queue: &Q) -> Result<bool, RequestError> {
         let last = self.end.saturating_sub(1).max(0);
         let read = from_master(queue, last, 1).await?;
-        let found =
-            read.records.first().filter(|record| record.queue_offset == last).map(|record| record.fingerprint());
-        Ok(self.is_lost
-            || read.bounds.maximum < self.end
-            || found.zip(self.fingerprint).is_some_and(|(found, known)| found != known))
+        let is_other = |record: &Record| match self.fingerprint {
+            Some(known) => record.fingerprint() != known,
+            None => self.end > 0 && self.end == self.copied_to && record.property(PROPERTY).is_none(),
+        };
+        let found = read.records.first().filter(|record| record.queue_offset == last);
+        Ok(self.is_lost || read.bounds.maximum < self.end || found.is_some_and(is_other))
     }
 }
 

@@ -128,7 +128,12 @@ impl<Q: Queue> Scan<Q> {
         let (offsets, next) = (bounds.minimum..bounds.maximum.max(bounds.minimum), bounds.minimum);
         let oldest =
             if offsets.is_empty() { None } else { from_master(&queue, next, 1).await?.records.first().map(born) };
-        Ok(Self {
+        Ok(Self::new(is_primary, queue, id, offsets, oldest))
+    }
+
+    pub(super) fn new(is_primary: bool, queue: Q, id: QueueId, offsets: Range<i64>, oldest: Option<i64>) -> Self {
+        let next = offsets.start;
+        Self {
             is_primary,
             id,
             queue,
@@ -148,7 +153,7 @@ impl<Q: Queue> Scan<Q> {
             run: None,
             may_exclude: true,
             parts_before: None,
-        })
+        }
     }
 
     fn is_done(&self) -> bool {

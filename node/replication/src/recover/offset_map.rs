@@ -220,6 +220,15 @@ impl OffsetMap {
         Ok(previous.filter(|previous| *previous < next).map(|previous| previous.saturating_add(1)))
     }
 
+    /// Source offset of the last copy among the messages just before `end`.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the target does not answer.
+    pub async fn last_before<Q: Queue>(&self, queue: &Q, end: i64) -> Result<Option<i64>, RequestError> {
+        let low = end.saturating_sub(LONGEST_WALK).max(queue.minimum().await?);
+        Ok(self.own.newest(queue, low, end, 0, |_| true).await?.map(|copy| copy.place.source_offset))
+    }
+
     /// False if the queue ends before the last copy, or has another message in its place.
     ///
     /// # Errors

@@ -398,10 +398,18 @@ async fn rewind<K: Sink>(
     let low = end.saturating_sub(i64::from(settings.search_back_messages)).max(minimum);
     let mut seen = Vec::new();
     let wanted = |copy: &OwnCopy| {
-        seen.push(copy.place.source_offset);
+        seen.push(*copy);
         copy.place.source_offset < durable.source_next
     };
     let found = own.newest(sink, low, end, settings.batch_messages, wanted).await?;
+    // The partition's first batch may have revealed the loss. The next tail read finds it.
+    if let Some(first) = seen.iter().min_by_key(|copy| copy.place.target_offset)
+        && found.is_none()
+        && durable.last_copy.is_none()
+        && first.previous_copy_end <= durable.source_next
+    {
+        return Ok((others_lost(durable, first.place.target_offset), 0));
+    }
     let source_next = match found {
         Some(copy) => copy.place.source_offset.saturating_add(1),
         // No copy was acknowledged before, so none is lost.
@@ -411,7 +419,7 @@ async fn rewind<K: Sink>(
             return Ok((fault.into(), 0));
         }
     };
-    let left_behind = seen.into_iter().filter(|offset| *offset >= source_next).count();
+    let left_behind = seen.into_iter().filter(|copy| copy.place.source_offset >= source_next).count();
     let lost = u64::try_from(durable.source_next.saturating_sub(source_next)).unwrap_or(0);
     let checkpoint = Checkpoint {
         source_next,

@@ -89,10 +89,10 @@ impl Client {
         Ok(start.stored_at.filter(|time| *time > 0 && start.position > Some(0)))
     }
 
-    /// Store time of the first message that a broker has ever stored. `None` once it has deleted files.
-    pub async fn store_began(&self, broker: &str) -> Result<Option<i64>, Error> {
+    /// True if a broker tells that it had stored messages before a time, or has deleted files.
+    pub async fn has_stored_before(&self, broker: &str, time: i64) -> Result<bool, Error> {
         let start = self.log_start(broker).await?;
-        Ok(start.stored_at.filter(|time| *time > 0 && start.position == Some(0)))
+        Ok(start.position > Some(0) || start.stored_at.is_some_and(|first| (1..time).contains(&first)))
     }
 
     async fn log_start(&self, broker: &str) -> Result<LogStart, Error> {

@@ -40,7 +40,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connections::{ClientPool, Purpose};
-use crate::losses::{compare_if_missed, expect_whole_target};
+use crate::losses::{compare_if_outdated, expect_whole_target};
 use crate::proposer::Proposer;
 use crate::status::StatusBoard;
 use crate::supervisor::grpc_topic;
@@ -369,8 +369,8 @@ async fn find<P: Proposer>(
         if new.is_empty() {
             return Ok(());
         }
-        if let Some(client) = source_client.filter(|_| !known.is_empty()) {
-            Box::pin(compare_if_missed(&discovering.proposer, client, stream, &new)).await?;
+        if let Some(client) = source_client {
+            Box::pin(compare_if_outdated(&discovering.proposer, client, stream, &new)).await?;
         }
         add(discovering, stream, new).await?;
         match &route {

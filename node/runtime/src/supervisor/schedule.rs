@@ -1,8 +1,8 @@
 //! Decides when the topics of each stream are checked next.
 //!
-//! A stream is due when it appears, when one of its instances or their connection changes, and one interval after a
-//! successful check. After a failed check it is due sooner: after 1 s, doubling up to the interval. Pure: time comes
-//! from the caller.
+//! A stream is due when it appears, when one of its instances or their connection changes, when a switchover begins,
+//! and one interval after a successful check. After a failed check it is due sooner: after 1 s, doubling up to the
+//! interval. Pure: time comes from the caller.
 //!
 //! Nodes divide many new streams: each begins with its own share, and leaves to the next round those that have got
 //! their partitions from another node meanwhile.
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use causeway_core::backoff::Backoff;
 use causeway_core::ids::{NodeId, StreamId};
+use causeway_core::link::Link;
 use causeway_core::shared_map::SharedMap;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
@@ -99,7 +100,22 @@ impl Schedule {
             }
             self.queue.extend((!entry.looking).then(|| entry.place(*id)));
         }
+        let is_new = |link: &&Link| link.is_draining() && !before.link_by_id(link.id).is_some_and(Link::is_draining);
+        for link in view.links.values().filter(is_new) {
+            // Producers would wait for a queue that was added since the last check. Many checks would take longer.
+            let streams = || view.selected_streams_from(link, &link.primary);
+            if streams().nth(MANY).is_none() {
+                streams().for_each(|stream| self.hasten(stream.id, now));
+            }
+        }
         gone
+    }
+
+    fn hasten(&mut self, id: StreamId, now: Instant) {
+        let Some(entry) = self.streams.get_mut(&id) else { return };
+        self.queue.remove(&entry.place(id));
+        entry.due = now;
+        self.queue.extend((!entry.looking).then(|| entry.place(id)));
     }
 
     /// Starts checks of streams that are due, at most `room` of them, longest due first. New streams go before all

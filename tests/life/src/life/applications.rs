@@ -20,12 +20,14 @@ pub(super) struct Consumer {
     pub(super) wire: Option<Wire>,
     /// Set from a move until it has read at its new home.
     arrival: Option<Arrival>,
-    /// True from a move until it has got a message.
-    is_new_here: bool,
+    /// True from its move, or from a change of a link's instances, until it has got a message.
+    pub(super) is_new_here: bool,
     /// Messages that trial consumers have read under its name.
     tried: Ids,
     /// Topics in which it has offsets. No broker can tell that a stopped group will read others.
     begun: BTreeSet<&'static str>,
+    /// Number of their queues when it last read them.
+    queues: usize,
 }
 
 /// A group that finds no offset after a move begins at the end of the queue, as Apache's consumers do by default.
@@ -67,7 +69,9 @@ impl Life {
             _ => return false,
         };
         let excused = self.ledger.ids(|id, _| !self.ledger.instances[home].present.contains(&id));
-        self.ledger.groups.insert(group, Account { topics: topics_of(group), home, excused, ..Account::default() });
+        self.ledger
+            .groups
+            .insert(group, Account { topics: topics_of(group), home, seen_at: home, excused, ..Account::default() });
         self.consumers.insert(group, Consumer::default());
         self.begin_topics(group, home);
         self.reset(group, false).await
@@ -97,12 +101,18 @@ impl Life {
     pub(super) async fn reset(&mut self, group: &'static str, is_to_end: bool) -> bool {
         let Some(home) = self.home(group).filter(|home| self.is_whole(*home)) else { return false };
         self.connect(&mut self.new_wire(), group, home).await;
+        // At a standby where the group has never got a message, this looks like a broker that has lost its offsets.
+        let is_noticed = [self.account(group).seen_at, self.primary_for(group)].contains(&home);
         for queue in self.queues(home, topics_of(group)).await {
             let (records, end) = self.admin.read(&queue, 0, usize::MAX).await;
             let start = records.first().filter(|_| !is_to_end).map_or(end, |first| first.queue_offset);
             self.admin.commit(&queue, group, start).await;
             let (account, held) = (self.account(group), Ids::from_iter(records.iter().filter_map(id_of)));
-            if is_to_end { account.excused.extend(held) } else { account.again.extend(&held & &account.consumed) }
+            if is_to_end {
+                account.excused.extend(held)
+            } else if is_noticed {
+                account.again.extend(&held & &account.consumed)
+            }
         }
         true
     }
@@ -167,7 +177,10 @@ impl Life {
         let got = self.poll(running.as_mut().unwrap_or(&mut own), (group, home), most, arrival).await;
         self.begin_topics(group, home);
         self.consumer(group).wire = running;
-        self.consumer(group).is_new_here &= got.is_empty();
+        if !got.is_empty() {
+            self.consumer(group).is_new_here = false;
+            self.account(group).seen_at = home;
+        }
         self.account(group).again.retain(|id| !got.contains(id));
         self.account(group).consumed.extend(got);
         true
@@ -175,6 +188,7 @@ impl Life {
 
     /// A group is not owed the messages that were gone when it began a topic.
     fn begin_topics(&mut self, group: &str, home: usize) {
+        self.consumer(group).queues = self.count_queues(group, home);
         for topic in topics_of(group) {
             let exists = self.ledger.instances[home].brokers.iter().any(|contents| contents.contains_key(&(*topic, 0)));
             if exists && self.consumer(group).begun.insert(topic) {
@@ -182,6 +196,20 @@ impl Life {
                     .ledger
                     .ids(|id, sent| sent.topic == *topic && self.ledger.instances[home].destroyed.contains(&id));
                 self.account(group).excused.extend(gone);
+            }
+        }
+    }
+
+    fn count_queues(&self, group: &str, at: usize) -> usize {
+        let queues = self.ledger.instances[at].brokers.iter().flat_map(|contents| contents.keys());
+        queues.filter(|(topic, _)| topics_of(group).contains(topic)).count()
+    }
+
+    /// Once a queue has lost its first messages, a group that has not begun it has no place there, even without a move.
+    pub(super) fn expire_new_queues(&mut self, at: usize) {
+        for group in GROUPS {
+            if self.home(group) == Some(at) && self.consumers[group].queues < self.count_queues(group, at) {
+                self.consumer(group).begun.clear();
             }
         }
     }

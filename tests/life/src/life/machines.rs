@@ -130,6 +130,8 @@ impl Life {
         if !self.running(at).contains(&broker) {
             return Ok(false);
         }
+        // The slave can miss that its topics were closed.
+        self.may_miss_topics |= self.links.0.iter().any(|link| link.is_moving());
         self.world.change_broker(at, broker, BrokerChange::CopyStore).await;
         self.send(TOPICS[0], count).await;
         self.pass(2).await?;

@@ -24,6 +24,9 @@ impl Life {
         let Some(views) = self.api.get("links").await["items"].as_array().cloned() else { return };
         let before = std::mem::replace(&mut self.links, Links(views.iter().map(Link::new).collect()));
         for link in self.links.active() {
+            if before.named(&link.name).is_some_and(|old| ![old.primary, old.standby].contains(&link.primary)) {
+                self.consumers.values_mut().for_each(|consumer| consumer.is_new_here = true);
+            }
             let has_moved =
                 before.named(&link.name).is_some_and(|old| old.primary != link.primary || !old.is_undecided());
             if has_moved && link.is_undecided() {

@@ -30,12 +30,16 @@ impl Life {
     }
 
     /// Heeds the warning of the dry run about brokers that will return.
-    pub(super) async fn refill(&self, link: &str) -> Result<(), Value> {
+    pub(super) async fn refill(&mut self, link: &str) -> Result<(), Value> {
         let plan = self.api.post(&format!("links/{link}:refill?dry_run=true")).await?;
         if self.has_outage() && plan.to_string().contains("if it returns") {
             return Err(Value::Null);
         }
-        self.api.post(&format!("links/{link}:refill")).await.map(drop)
+        self.api.post(&format!("links/{link}:refill")).await?;
+        if self.links.named(link).is_some_and(|link| self.instances[link.standby].has_expired) {
+            self.ledger.give_up_consumed();
+        }
+        Ok(())
     }
 
     /// The advice is not for a group whose own consumers are at a standby.

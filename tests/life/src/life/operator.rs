@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::links::{Link, OWN_LINK, instance_named};
 use super::{BrokerState, DELIVERIES, EVENTS, Life};
-use crate::act::{BROKERS, GROUPS, INSTANCES, TOPICS};
+use crate::act::{BROKERS, GROUPS, TOPICS};
 use crate::api::{items, text};
 use crate::outcome::{Checked, Checker};
 use crate::wire::Queue;
@@ -156,6 +156,11 @@ impl Life {
         let flags = |name: &str| Vec::from_iter(words.windows(2).filter(|pair| pair[0] == name).map(|pair| pair[1]));
         let is_done = match words {
             ["link", "resume", name, ..] => self.api.post(&format!("links/{name}:resume")).await.is_ok(),
+            ["link", "refill", name, "--force"] => {
+                self.ledger.groups.iter().all(|(group, account)| account.home == self.primary_for(group))
+                    && !self.has_outage()
+                    && self.api.post(&format!("links/{name}:refill?force=true")).await.is_ok()
+            }
             ["link", "refill", name, ..] => return Ok(self.refill(name).await),
             ["link", "sync-settings", name] => {
                 self.api.call("POST", &format!("links/{name}:align"), &json!({})).await.is_ok()
@@ -206,8 +211,17 @@ impl Life {
             // The last step of a switchover.
             is_done |= self.move_group(group).await?;
         }
+        if advice.contains("delete one of the links") && link.name == "ring" {
+            return Ok(self.api.call("DELETE", "links/ring", &Value::Null).await.is_ok());
+        }
         if advice.contains("no topic is copied") {
             is_done |= self.create_topic(TOPICS[usize::from(link.name != OWN_LINK)]).await;
+        }
+        if let Some((before, _)) = advice.split_once(": it was in use at ") {
+            for address in self.addresses(link.standby) {
+                self.put_topic(&address, before.rsplit(' ').next().unwrap(), [1, 1, 4]).await;
+                is_done = true;
+            }
         }
         if let Some((_, wanted)) = advice.split_once("give topic ")
             && let [topic, "of", at, "at", "least", queues, ..] = Vec::from_iter(wanted.split(' '))[..]
@@ -228,7 +242,7 @@ impl Life {
     }
 
     /// The requests of `causeway link retire-queues`, for queues that have ended or for a broker that is gone for good.
-    async fn retire_queues(&self, link: &Link, gone: Option<(&str, &str)>) -> Result<(), Value> {
+    async fn retire_queues(&mut self, link: &Link, gone: Option<(&str, &str)>) -> Result<(), Value> {
         let is_retired = |(broker, at): (&str, &str)| {
             self.instances[instance_named(&at.into())].brokers[broker_named(broker)] == BrokerState::Retired
         };
@@ -297,14 +311,6 @@ impl Life {
     /// The position of the first message of a queue that the stream's target has not had.
     async fn first_uncopied(&mut self, stream: &Value, broker: usize, id: u64) -> Value {
         let [source, target] = ["source", "target"].map(|end| instance_named(&stream[end]["instance"]));
-        // A restarted queue counts as a new one: messages that return to it are copied again.
-        let [from, to] = [source, target].map(|at| &self.ledger.instances[at]);
-        let is_third = |id| {
-            (0..INSTANCES.len()).any(|at| ![source, target].contains(&at) && self.ledger.instances[at].has_had(id))
-        };
-        self.ledger
-            .exempt
-            .extend(self.ledger.ids(|id, _| from.destroyed.contains(&id) && to.has_had(id) && is_third(id)));
         let mut queues = self.ledger.instances[source].brokers[broker].iter();
         let queue = queues.find(|((topic, queue), _)| stream["source"]["topic"] == *topic && *queue == id);
         let Some(((topic, _), held)) = queue.filter(|_| self.running(source).contains(&broker)) else {

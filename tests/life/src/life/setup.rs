@@ -91,6 +91,7 @@ impl Life {
             password: 0,
             known_password: 0,
             has_lost_disks: false,
+            has_expired: false,
         });
         self.set_password(at).await;
         self.api.insist("POST", "instances", &self.instance_settings(at)).await;
@@ -120,9 +121,7 @@ impl Life {
     }
 
     async fn create_bus(&mut self) {
-        for address in self.addresses(0) {
-            self.put_topic(&address, DELIVERIES, [1, 1, 6]).await;
-        }
+        self.create_deliveries(0).await;
         let bus = json!({ "name": "shop", "instance": INSTANCES[0], "queues": 1 });
         self.api.insist("POST", "buses", &bus).await;
         let parameters = json!({ "instance": INSTANCES[0], "topic": DELIVERIES, "body": { "path": "$.data" } });

@@ -6,7 +6,6 @@ use super::producer::writable;
 use super::{DELIVERIES, Life};
 use crate::act::{Act, TOPICS};
 use crate::history::Feature;
-use crate::ledger::Ids;
 use crate::outcome::Checked;
 use crate::wire::{CLEAN_EXPIRED_QUEUES, frame};
 use crate::world::BrokerChange;
@@ -93,11 +92,15 @@ impl Life {
         }
         let at = self.links.primary_of(DELIVERIES);
         if self.setup.has(Feature::Bus) && self.queues(at, &[DELIVERIES]).await.is_empty() {
-            for address in self.addresses(at) {
-                self.put_topic(&address, DELIVERIES, [1, 1, 6]).await;
-            }
+            self.create_deliveries(at).await;
         }
         Ok(())
+    }
+
+    pub(super) async fn create_deliveries(&mut self, at: usize) {
+        for address in self.addresses(at) {
+            self.put_topic(&address, DELIVERIES, [1, 1, 6]).await;
+        }
     }
 
     /// Brokers keep offsets beyond the end of a queue that begins again. Groups that consume there would skip messages
@@ -164,8 +167,18 @@ impl Life {
     }
 
     pub(super) async fn retain(&mut self, at: usize, act: Act) -> bool {
-        let waiting = if act == Act::Expire { self.ledger.waiting_at(at) } else { Ids::new() };
-        self.ledger.give_up(&waiting);
+        if act == Act::Expire {
+            self.ledger.give_up(&self.ledger.waiting_at(at));
+            self.expire_new_queues(at);
+            self.instances[at].has_expired = true;
+            // Messages that expire without a copy are a fault.
+            let has_all = |other: &usize| {
+                self.ledger.instances[at].present.iter().all(|id| self.ledger.instances[*other].has_had(*id))
+            };
+            if !self.links.instances().iter().all(has_all) {
+                self.unsettle();
+            }
+        }
         for broker in self.running(at) {
             match act {
                 Act::CloseFiles => self.world.change_broker(at, broker, BrokerChange::CloseFiles).await,

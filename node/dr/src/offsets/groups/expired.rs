@@ -160,15 +160,10 @@ fn before_lost_target(partition: &Partition) -> Option<Range<i64>> {
     (was_lost || has_new_target(partition)).then_some(0..partition.activations.first()?.from)
 }
 
-/// Number of copied messages that a partition's source has lost, and a time after their copies.
-fn lost_originals(partition: &Partition) -> Option<(i64, Timestamp)> {
+/// A time after the copies that a partition made before its source lost messages. They cannot place a group there.
+fn lost_originals(partition: &Partition) -> Option<Timestamp> {
     let restart = last_restart(partition)?;
-    let copied = match restart.fault {
-        Fault::SourceRolledBack { copied, .. } => copied,
-        Fault::SourceDiverged { offset } => offset.saturating_add(1),
-        _ => return None,
-    };
-    Some((copied.saturating_sub(partition.activations.first()?.from), restart.at))
+    matches!(restart.fault, Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. }).then_some(restart.at)
 }
 
 /// None if a comparison has followed it, which says what the other instance has.
@@ -235,10 +230,10 @@ impl Subject<'_> {
             start = Some(partition.start).filter(|_| overlap.compared.start > 0 && !self.is_at_standby);
         }
         for &(id, partition) in &self.back {
-            if let Some((lost, before)) = lost_originals(partition) {
+            if let Some(before) = lost_originals(partition) {
                 let by_broker = before.0.saturating_add(source.client.clock_ahead(&source.queue.broker).await?);
                 let end = source.client.offset_at(&source.queue, by_broker).await?;
-                ranges.push(end.saturating_sub(lost)..end);
+                ranges.push(0..end);
             }
             let Some(checkpoint) = &partition.checkpoint else { continue };
             if checkpoint.last_copy.is_some_and(|last| slowest <= last.target_offset) {

@@ -23,6 +23,7 @@ pub(super) struct Queues<'a> {
     retired: BTreeMap<TopicQueue, Retired>,
     ways_back: WaysBack<'a>,
     common: Common<'a>,
+    /// True if the target is a standby whose earlier messages are all from the link.
     owns_standby: bool,
     /// Target queues by a source queue that has messages of them.
     by_source: BTreeMap<TopicQueue, Vec<TopicQueue>>,
@@ -56,7 +57,8 @@ impl<'a> Queues<'a> {
                 by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
             }
         }
-        Self { parts, retired, ways_back, common, owns_standby: scope.link.owns_standby(), by_source }
+        let owns_standby = scope.link.owns_standby() && scope.link.is_closed(scope.way.1);
+        Self { parts, retired, ways_back, common, owns_standby, by_source }
     }
 
     /// Queues of the source and of the target.
@@ -101,7 +103,7 @@ impl<'a> Queues<'a> {
         let mut questions = BTreeMap::new();
         for consumed in groups {
             for (place, parts) in self.of(consumed) {
-                for (part, offset) in consumed_of(parts, consumed).into_iter().flatten() {
+                for (part, offset) in consumed_of(parts, self.ways_back.get(place), consumed).into_iter().flatten() {
                     let new = || question(Wanted::Place, part.partition, &ends.target, place);
                     questions.entry(part.id).or_insert_with(new).offsets.insert(offset);
                 }
@@ -127,10 +129,12 @@ impl<'a> Queues<'a> {
         let (mut looks, none_retired) = (BTreeMap::new(), Retired::default());
         for (place, parts) in self.of(consumed) {
             let back = self.ways_back.get(place);
-            let passed =
-                passed(parts, back, (consumed, present.and_then(|present| present.get(place)).copied()), found);
-            let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, consumed)), back) {
+            let offset = present.and_then(|present| present.get(place)).copied();
+            let passed = passed(parts, back, (consumed, offset), found);
+            let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, back, consumed)), back) {
                 (Some((first, of_parts)), _) => (first.topic, of_parts),
+                // Its broker may no longer have the topic.
+                (None, Some(back)) if offset.is_none() && back.partition.queue.phase.is_over() => continue,
                 (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
                 _ => continue,
             };
@@ -245,9 +249,12 @@ impl Scope<'_> {
 }
 
 /// Consumed offsets in the source queues that are copied into one target queue. `None` if the group has consumed none
-/// of them; 0 for queues that it has not started.
-fn consumed_of<'a, 'b>(parts: &'b [Part<'a>], consumed: &Offsets) -> Option<Vec<(&'b Part<'a>, i64)>> {
-    let known: Vec<Option<i64>> = parts.iter().map(|part| consumed.get(&part.source).copied()).collect();
-    let offsets = || known.iter().map(|offset| offset.unwrap_or_default());
-    known.iter().any(Option::is_some).then(|| parts.iter().zip(offsets()).collect())
+/// of them, nor the queue that it is copied back to; 0 for queues that it has not started.
+fn consumed_of<'a, 'b>(
+    parts: &'b [Part<'a>],
+    back: Option<&WayBack<'_>>,
+    consumed: &Offsets,
+) -> Option<Vec<(&'b Part<'a>, i64)>> {
+    let offsets = || parts.iter().map(|part| consumed.get(&part.source).copied().unwrap_or(0));
+    sources(parts, back).any(|source| consumed.contains_key(source)).then(|| parts.iter().zip(offsets()).collect())
 }

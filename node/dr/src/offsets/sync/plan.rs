@@ -4,21 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::fault::Fault;
 use causeway_core::ids::Incarnation;
 use causeway_core::link::GroupTopic;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
+use causeway_replication::clock;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::TargetQueue;
 use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::proposer::Proposer;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryFutureExt as _};
 
 use super::{CONCURRENCY, SyncState, Visitor, deliveries};
 use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::End;
+use crate::offsets::leftovers::NOTICED_WITHIN;
 use crate::offsets::policy::Judgement;
 use crate::offsets::written::written;
 
@@ -48,8 +51,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             ));
         }
         // A reset at the primary counts, and so do commits there that no comparison has seen happen.
-        let is_moved =
-            judgement.is_moved || (judgement.has_gone_back || judgement.has_advanced) && self.link.is_closed(source);
+        let is_reset =
+            judgement.has_gone_back && !judgement.due.iter().any(|(standing, _)| self.has_begun_again(standing));
+        let is_moved = judgement.is_moved || (is_reset || judgement.has_advanced) && self.link.is_closed(source);
         if is_moved && judgement.has_gone_back {
             // Offsets also go back with a queue that begins again.
             for (standing, _) in &judgement.due {
@@ -81,7 +85,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         });
         let mut plan = Plan { why: at_both.or(not_taken), ..Plan::default() };
         let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
-            let step = self.limited_step(ends, memory, group, &standing, known).await;
+            let step = self.step(ends, memory, group, &standing, known);
+            let step = step.and_then(|step| self.limit(ends, &standing, known, step)).await;
             (standing, step)
         });
         let mut steps = steps.buffer_unordered(CONCURRENCY);
@@ -134,15 +139,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
     }
 
-    async fn limited_step(
+    /// Shortens a step that would mislead other links, or pass a delayed message that a failover has delivered.
+    async fn limit(
         &self,
         ends: &Ends,
-        memory: &SyncState,
-        group: &str,
         standing: &TargetOffsets,
         known: Option<i64>,
+        step: Advance,
     ) -> Result<Advance, RequestError> {
-        let step @ (Advance::To(to) | Advance::Others(to)) = self.step(ends, memory, group, standing, known).await?;
+        let (Advance::To(to) | Advance::Others(to)) = step;
         // Other links would take a step over expired messages for their consumption. Consumers need no such step.
         if let Some(found) = standing.found.filter(|found| *found < to)
             && self.is_passed_on(standing)
@@ -187,8 +192,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let TargetOffsets { place, wanted, clear, consumed, passed, .. } = standing;
         let queue = TargetQueue { client: ends.target.clone(), queue: place.queue() };
         // Brokers delete offsets with their topic. Those of the old topic would skip messages of a new one.
-        if standing.found.is_none()
-            && (written(self.view, group, standing).is_some() || self.link.is_closed(self.way.0))
+        // At a primary, consumers may have new offsets by now.
+        if self.link.is_closed(self.way.0) || standing.found.is_none() && written(self.view, group, standing).is_some()
         {
             self.expect_copies(&queue, standing).await?;
         }
@@ -230,7 +235,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let map = OffsetMap::new(self.view.cluster.unwrap_or_default(), id, partition);
             let is_intact = match partition.checkpoint.as_ref().and_then(|done| done.last_copy) {
                 Some(last) => map.is_intact(queue, last).await?,
-                None => standing.wanted <= queue.client.maximum_offset(&queue.queue).await?,
+                None => {
+                    partition.checkpoint.as_ref().map_or(0, |done| done.target_next).max(standing.wanted)
+                        <= queue.client.maximum_offset(&queue.queue).await?
+                }
             };
             if !is_intact {
                 let why = format!("{} has lost messages of {}", self.way.1, standing.place.topic);
@@ -238,6 +246,19 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
         }
         Ok(())
+    }
+
+    /// True if the target has just lost the messages of this queue, so that its offsets have gone back with them.
+    fn has_begun_again(&self, standing: &TargetOffsets) -> bool {
+        let topic = Endpoint { instance: self.way.1.clone(), topic: standing.place.topic.clone() };
+        let since = clock::now().0.saturating_sub(NOTICED_WITHIN);
+        let partitions =
+            self.view.streams_reading(&topic).into_iter().flat_map(|stream| self.view.partitions_of(stream.id));
+        let readers = partitions.filter(|(id, partition)| partition.source(id).queue_id() == standing.place.queue);
+        let mut decisions = readers.filter_map(|(_, partition)| partition.resolved.last());
+        decisions.any(|last| {
+            since <= last.at.0 && matches!(last.fault, Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. })
+        })
     }
 
     /// True if a group has yet to reach the position at which a queue was restarted. Only the earlier copies themselves
