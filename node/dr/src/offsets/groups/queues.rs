@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use causeway_core::link::GroupTopic;
 use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::stream::Stream;
+use causeway_replication::overlap::open_partitions;
 use causeway_replication::rocketmq::TargetQueue;
 use causeway_rocketmq::Client;
 use causeway_runtime::queue_life::can_be_consumed;
@@ -23,7 +25,6 @@ pub(super) struct Queues<'a> {
     retired: BTreeMap<TopicQueue, Retired>,
     ways_back: WaysBack<'a>,
     common: Common<'a>,
-    /// True if the target is a standby whose earlier messages are all from the link.
     owns_standby: bool,
     /// Target queues by a source queue that has messages of them.
     by_source: BTreeMap<TopicQueue, Vec<TopicQueue>>,
@@ -33,8 +34,11 @@ impl<'a> Queues<'a> {
     /// `has_topic` selects topics by their names at the source.
     pub(super) fn new(ends: &Ends, scope: &'a Scope<'_>, has_topic: impl Fn(&str) -> bool) -> Self {
         let streams_back = scope.view.selected_streams_from(scope.link, scope.way.1);
-        let streams_back = streams_back.filter(|stream| has_topic(&stream.spec.target.topic));
-        let ways_back = ways_back(scope.view, streams_back, &ends.target_brokers);
+        let streams_back = Vec::from_iter(streams_back.filter(|stream| has_topic(&stream.spec.target.topic)));
+        // Only the way back knows which of the messages that a comparison had found at the target are consumed.
+        let has_fault = |stream: &&Stream| open_partitions(scope.view, stream).any(|(_, part)| part.fault.is_some());
+        let owns_standby = scope.link.owns_standby() && !streams_back.iter().any(has_fault);
+        let ways_back = ways_back(scope.view, streams_back.into_iter(), &ends.target_brokers);
         let (mut parts, retired) = scope.parts(&ends.source_brokers, &has_topic, &ways_back);
         // Only the partitions of this direction know where a group is among the messages that were compared.
         let is_known = |back: &WayBack<'_>| {
@@ -57,7 +61,6 @@ impl<'a> Queues<'a> {
                 by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
             }
         }
-        let owns_standby = scope.link.owns_standby() && scope.link.is_closed(scope.way.1);
         Self { parts, retired, ways_back, common, owns_standby, by_source }
     }
 
