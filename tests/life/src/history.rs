@@ -58,6 +58,11 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
+    pub(crate) fn draw(seed: u64, random: &mut Random) -> Self {
+        let features = FEATURES.iter().filter(|(_, often)| random.chance(*often)).map(|(feature, _)| *feature);
+        Self { seed, features: features.collect() }
+    }
+
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }
@@ -77,6 +82,13 @@ pub(crate) struct Step {
 }
 
 impl Step {
+    /// Favours the first value of each argument, so that steps concern the same topic and group.
+    pub(crate) fn draw(act: Act, random: &mut Random) -> Self {
+        let value =
+            |argument: &Argument| random.draw() as usize % (argument.values().len() + 1) % argument.values().len();
+        Self { act, values: act.arguments().iter().map(value).collect(), pause: random.pick(&PAUSES).unwrap() }
+    }
+
     /// Index of an argument's value; 0 if the act has no such argument.
     pub(crate) fn index(&self, wanted: Argument) -> usize {
         self.act.arguments().iter().position(|argument| *argument == wanted).map_or(0, |at| self.values[at])
@@ -103,8 +115,7 @@ impl History {
     /// Each seed leaves out about half of all acts, so that the others meet more often ("swarm testing").
     pub(crate) fn draw(seed: u64, only: &[Act]) -> Self {
         let mut random = Random::new(seed);
-        let features = FEATURES.iter().filter(|(_, often)| random.chance(*often)).map(|(feature, _)| *feature);
-        let setup = Setup { seed, features: features.collect() };
+        let setup = Setup::draw(seed, &mut random);
         let is_drawn =
             |act: &&Act| if only.is_empty() { act.weight() > 4 || random.chance(500) } else { only.contains(act) };
         let acts = Vec::from_iter(Act::ALL.iter().filter(is_drawn).flat_map(|act| vec![*act; act.weight()]));
@@ -112,10 +123,7 @@ impl History {
         let steps = (0..random.within(8..20)).map(|_| {
             let act = sequels.pop_if(|_| random.chance(400)).or_else(|| random.pick(&acts)).unwrap();
             sequels.extend(random.pick(act.sequels()).filter(|_| only.is_empty()));
-            // Favours the first value, so that steps concern the same topic and group.
-            let value =
-                |argument: &Argument| random.draw() as usize % (argument.values().len() + 1) % argument.values().len();
-            Step { act, values: act.arguments().iter().map(value).collect(), pause: random.pick(&PAUSES).unwrap() }
+            Step::draw(act, &mut random)
         });
         Self { setup, steps: steps.collect() }
     }

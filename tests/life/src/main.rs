@@ -12,6 +12,7 @@ mod growth;
 mod history;
 mod ledger;
 mod life;
+mod marks;
 mod outcome;
 mod real;
 mod search;
@@ -32,13 +33,17 @@ use tempfile::TempDir;
 
 use crate::act::Act;
 use crate::history::{Feature, History, Setup};
+use crate::marks::Marks;
 use crate::outcome::Outcome;
-use crate::search::{Marks, attempt, in_parallel, shrink};
+use crate::search::{attempt, in_parallel, shrink};
 use crate::simulated::Defect;
 use crate::world::World;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Number of histories after which `--pairs` gives up.
+const PAIR_TRIES: u64 = 2_000;
 
 /// Test a cluster with random histories. Exits with 1 if a checker fails.
 #[derive(Parser)]
@@ -55,6 +60,9 @@ enum Command {
         /// Draw only these acts
         #[arg(long, value_delimiter = ',', hide_possible_values = true)]
         acts: Vec<Act>,
+        /// Then go on until each ordered pair of acts has taken place
+        #[arg(long, conflicts_with = "acts")]
+        pairs: bool,
         #[command(flatten)]
         batch: Batch,
     },
@@ -112,9 +120,6 @@ struct Batch {
     /// Save each history that fails in this folder
     #[arg(long)]
     save: Option<PathBuf>,
-    /// List the pairs of acts that did not take place
-    #[arg(long)]
-    pairs: bool,
     /// Histories at a time; by default one for each core
     #[arg(long)]
     jobs: Option<usize>,
@@ -123,15 +128,22 @@ struct Batch {
 }
 
 fn main() -> ExitCode {
+    let marks = Mutex::<Marks>::default();
     let has_passed = match Command::parse() {
-        Command::Search { first, seeds, seconds, acts, batch } => {
-            let began = Instant::now();
-            let seeds =
-                (first..first + seeds).take_while(|_| seconds.is_none_or(|limit| began.elapsed().as_secs() < limit));
-            batch.run(seeds.map(|seed| (seed.to_string(), History::draw(seed, &acts))))
+        Command::Search { first, seeds, seconds, acts, pairs, batch } => {
+            let (began, end) = (Instant::now(), first + seeds);
+            let drawn = (first..end).map(|seed| History::draw(seed, &acts));
+            let aimed =
+                (end..end + PAIR_TRIES).filter(|_| pairs).map_while(|seed| marks.lock().unwrap().draw_missing(seed));
+            let histories =
+                drawn.chain(aimed).take_while(|_| seconds.is_none_or(|limit| began.elapsed().as_secs() < limit));
+            let has_passed = batch.run(histories.map(|history| (history.setup.seed.to_string(), history)), &marks);
+            let missing = if pairs { marks.lock().unwrap().missing() } else { Vec::new() };
+            missing.iter().for_each(|(first, second)| println!("never after {first}: {second}"));
+            has_passed && missing.is_empty()
         }
         Command::Check { files, batch } => {
-            batch.run(files.iter().map(|file| (file.file_stem().unwrap().display().to_string(), read(file))))
+            batch.run(files.iter().map(|file| (file.file_stem().unwrap().display().to_string(), read(file))), &marks)
         }
         Command::Store { entries } => store::run(entries),
         Command::Churn { rounds, topics, place } => {
@@ -188,16 +200,16 @@ impl Where {
 
 impl Batch {
     /// Returns true if all histories pass.
-    fn run(&self, histories: impl Iterator<Item = (String, History)> + Send) -> bool {
-        let (began, tally) = (Instant::now(), Mutex::new((0, 0, Marks::default())));
+    fn run(&self, histories: impl Iterator<Item = (String, History)> + Send, marked: &Mutex<Marks>) -> bool {
+        let (began, tally) = (Instant::now(), Mutex::new((0, 0)));
         let jobs = self.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
         in_parallel(histories, jobs, |(name, history)| {
             let Outcome { marks, violation } = attempt(&history, self.place);
             {
-                let (all, failed, marked) = &mut *tally.lock().unwrap();
+                let (all, failed) = &mut *tally.lock().unwrap();
                 (*all, *failed) = (*all + 1, *failed + usize::from(violation.is_some()));
-                marked.add(&marks);
             }
+            marked.lock().unwrap().add(&marks);
             let Some(violation) = violation else { return };
             let (history, violation) =
                 if self.shrink { shrink(history, &marks, violation, self.place) } else { (history, violation) };
@@ -207,9 +219,9 @@ impl Batch {
                 fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(format!("{name}.txt")), text)).unwrap();
             }
         });
-        let (all, failed, marks) = tally.into_inner().unwrap();
+        let (all, failed) = tally.into_inner().unwrap();
         println!("{failed} of {all} histories failed, in {} s", began.elapsed().as_secs());
-        marks.print(self.pairs);
+        marked.lock().unwrap().print();
         failed == 0
     }
 }

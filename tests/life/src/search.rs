@@ -1,6 +1,5 @@
 //! Runs many histories, each in a process of its own, and shrinks those that fail.
 
-use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
@@ -67,39 +66,4 @@ pub(crate) fn shrink(
         keep(&mut history, &|smaller| _ = smaller.setup.features.remove(&feature));
     }
     (history, violation)
-}
-
-/// Acts that have taken place, and pairs of which the first has taken place before the second in one history.
-#[derive(Default)]
-pub(crate) struct Marks {
-    acts: BTreeSet<Act>,
-    pairs: BTreeSet<(Act, Act)>,
-}
-
-impl Marks {
-    pub(crate) fn add(&mut self, marks: &[(usize, Act)]) {
-        for (position, (_, act)) in marks.iter().enumerate() {
-            self.acts.insert(*act);
-            self.pairs.extend(marks[..position].iter().map(|(_, earlier)| (*earlier, *act)));
-        }
-    }
-
-    pub(crate) fn print(&self, lists_pairs: bool) {
-        let all = Act::ALL.len();
-        println!(
-            "{} of {all} acts and {} of {} ordered pairs took place",
-            self.acts.len(),
-            self.pairs.len(),
-            all * all
-        );
-        let missing = |has: &dyn Fn(Act) -> bool| {
-            Vec::from_iter(Act::ALL.iter().filter(|act| !has(**act)).map(name_of)).join(" ")
-        };
-        if self.acts.len() < all {
-            println!("never: {}", missing(&|act| self.acts.contains(&act)));
-        }
-        for first in self.acts.iter().filter(|_| lists_pairs) {
-            println!("never after {first}: {}", missing(&|second| self.pairs.contains(&(*first, second))));
-        }
-    }
 }

@@ -8,6 +8,9 @@ use crate::act::{Act, BROKERS, GROUPS, INSTANCES, NODES, TOPICS};
 use crate::outcome::Checked;
 use crate::world::{BrokerChange, Enrolment, NodeChange};
 
+/// Its advice is to try again.
+const CONCURRENT_CHANGE: &str = "CWY-0108";
+
 impl Life {
     pub(super) async fn operate(&mut self, act: Act, link: usize, group: &str) -> bool {
         let find = |is_wanted: fn(&Link) -> bool| self.links.active().into_iter().find(is_wanted);
@@ -53,11 +56,12 @@ impl Life {
         let mut has_changed = false;
         for link in self.links.of_topic(topic) {
             if crate::api::items(&link.view["topics"]["exclude"]).contains(&topic.into()) != is_excluded {
-                has_changed |= self
-                    .api
-                    .call("PUT", &format!("links/{}", link.name), &link.excluding(topic, is_excluded))
-                    .await
-                    .is_ok();
+                let (path, settings) = (format!("links/{}", link.name), link.excluding(topic, is_excluded));
+                let update = || self.api.call("PUT", &path, &settings);
+                has_changed |= match update().await {
+                    Err(refusal) if refusal["error"]["code"] == CONCURRENT_CHANGE => update().await.is_ok(),
+                    answer => answer.is_ok(),
+                };
             }
         }
         self.read_links().await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use causeway_rocketmq::wire::code::{request, response};
 use causeway_rocketmq::wire::frame::Frame;
@@ -25,6 +26,7 @@ impl Broker {
             request::DELETE_TOPIC_IN_BROKER => {
                 self.disk.topics.remove(topic);
                 self.disk.store.topics.remove(topic);
+                self.arrivals.retain(|_, waiting| Rc::strong_count(waiting) > 1);
                 self.offsets.retain(|key, _| self.is_old || !key.starts_with(&format!("{topic}@")));
             }
             request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => self.put_group(&body()),
