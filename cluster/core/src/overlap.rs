@@ -40,6 +40,12 @@ pub struct Span {
 }
 
 impl Overlap {
+    /// True if it was derived from a comparison of the opposite direction.
+    #[must_use]
+    pub fn is_inherited(&self) -> bool {
+        self.at == Timestamp::default()
+    }
+
     /// True if the message at a source offset is left out; none if it was not compared.
     #[must_use]
     pub fn holds(&self, offset: i64) -> Option<bool> {

@@ -223,7 +223,12 @@ impl State {
         }
         partition.resolved.push(ResolvedFault { fault: raised.fault, resolution, at });
         let epoch = partition.epoch;
-        if was_compared && partition.overlap().is_none() {
+        let has_lost_overlap = was_compared && partition.overlap().is_none();
+        if self.has_deadlines() && self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some() {
+            // A comparison that is under way has read the old position.
+            self.compare(id.stream, at);
+        }
+        if has_lost_overlap {
             // It no longer knows which of the messages that come back to its source are at the target already.
             self.compare_if_fed(id.stream, |spec| &spec.source, at);
         }

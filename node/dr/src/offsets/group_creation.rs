@@ -172,6 +172,7 @@ impl<'a> GroupCreation<'a> {
         let groups = self.ends.target.groups(broker).await?.into_iter();
         let groups = groups.filter(|(full, usage)| *usage == GroupUse::Open || !self.replaceable.contains(full));
         let own = groups.filter_map(|(full, _)| self.ends.target_names.own(&full));
+        present.retain(|(known, _)| known != broker);
         present.extend(own.map(|group| (broker.to_owned(), group)));
         Ok(())
     }

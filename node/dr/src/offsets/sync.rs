@@ -102,6 +102,17 @@ struct SyncState {
 type Due<'a> = Vec<(&'a GroupTopic, Judgement, Option<String>)>;
 
 impl SyncState {
+    /// Forgets what a reset of the link has outdated. A refill leaves the primary as it is, and only the noted offsets
+    /// show that a group was set back there meanwhile.
+    fn follow_reset(&mut self, link: &Link, (source, _): CopyDirection<'_>) {
+        if self.reset_at != link.extensions.reset_at {
+            let old = std::mem::replace(self, Self { reset_at: link.extensions.reset_at, ..Self::default() });
+            if link.is_closed(source) && link.is_refill_asked() {
+                self.noted = old.noted;
+            }
+        }
+    }
+
     /// Records a problem of a group. Keeps the smallest text, so that it does not depend on the order of replies.
     fn note_failure(&mut self, group: &str, why: String) {
         match self.remarks.failures.get(group) {
@@ -159,9 +170,8 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
     let view = keeping.proposer.view();
     let Some(link) = view.link_by_id(id).filter(|link| keeps_groups(link)) else { return memories };
     let visits = link.copy_directions().into_iter().map(|way| {
-        let mut memory =
-            memories.remove(way.0).filter(|memory| memory.reset_at == link.extensions.reset_at).unwrap_or_default();
-        memory.reset_at = link.extensions.reset_at;
+        let mut memory = memories.remove(way.0).unwrap_or_default();
+        memory.follow_reset(link, way);
         let visitor = Visitor { keeping, view: &view, link, way };
         async move {
             let before = std::mem::take(&mut memory.remarks).failures;
@@ -267,7 +277,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             &memory.noted,
             comparison.only.as_ref(),
         );
-        memory.noted = noted_now(looks, std::mem::take(&mut memory.noted), comparison.is_complete());
+        let has_all = comparison.is_complete() && !self.view.is_comparing(self.link);
+        memory.noted = noted_now(looks, std::mem::take(&mut memory.noted), has_all);
         memory.turns.note(&now, looks, comparison.only.is_none());
         memory.shared.note(self.view, &comparison);
         let states = (self.view, &*now);

@@ -44,6 +44,9 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
         }
         StartPosition::Offset(offset) => offset.min(bounds.maximum.max(bounds.minimum)),
     };
+    // A new way back leaves out all compared offsets. It starts after them, to notice a queue that reuses them.
+    let inherited = job.partition.overlap().filter(|overlap| overlap.is_inherited());
+    let wanted = inherited.map_or(wanted, |overlap| overlap.compared.end.max(wanted));
     let target = sink.bounds().await.map_err(PartitionExit::target_unavailable)?;
     let low = target.maximum.saturating_sub(i64::from(settings.first_search_messages)).max(target.minimum);
     let newest = own.newest(sink, low, target.maximum, settings.batch_messages, |_| true);

@@ -26,6 +26,8 @@ pub(super) struct Queues<'a> {
     ways_back: WaysBack<'a>,
     common: Common<'a>,
     owns_standby: bool,
+    /// True if the link was created over topics that applications may have used at its target.
+    has_adopted: bool,
     /// Target queues by a source queue that has messages of them.
     by_source: BTreeMap<TopicQueue, Vec<TopicQueue>>,
 }
@@ -61,7 +63,8 @@ impl<'a> Queues<'a> {
                 by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
             }
         }
-        Self { parts, retired, ways_back, common, owns_standby, by_source }
+        let has_adopted = scope.link.extensions.compares_topics && !scope.link.owns_standby();
+        Self { parts, retired, ways_back, common, owns_standby, has_adopted, by_source }
     }
 
     /// Queues of the source and of the target.
@@ -121,6 +124,14 @@ impl<'a> Queues<'a> {
         questions
     }
 
+    /// End of the messages that only the target had when the link was created. The way back leaves them out, so no
+    /// group has consumed them at the source.
+    fn end_of_uncopied(&self, place: &TopicQueue) -> Option<i64> {
+        let overlap = self.ways_back.get(place).filter(|_| self.has_adopted)?.partition.overlap()?;
+        let (end, common) = (overlap.compared.end, self.common.last_row(place));
+        overlap.is_inherited().then_some(if common.end < end { end } else { common.start })
+    }
+
     /// Offsets of a group at the target. `unknown` gives the reason why its offset in a source queue says nothing.
     pub(super) fn look(
         &self,
@@ -133,7 +144,10 @@ impl<'a> Queues<'a> {
         for (place, parts) in self.of(consumed) {
             let back = self.ways_back.get(place);
             let offset = present.and_then(|present| present.get(place)).copied();
-            let passed = passed(parts, back, (consumed, offset), found);
+            let mut passed = passed(parts, back, (consumed, offset), found);
+            if offset.is_some() && offset < self.end_of_uncopied(place) {
+                passed = Some(Ok(self.common.last_row(place)));
+            }
             let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, back, consumed)), back) {
                 (Some((first, of_parts)), _) => (first.topic, of_parts),
                 // Its broker may no longer have the topic.
