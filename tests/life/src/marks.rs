@@ -46,6 +46,8 @@ impl Marks {
         }
         setup.features.extend(aims.contains(&Act::PutEvents).then_some(Feature::Bus));
         setup.features.extend(aims.contains(&Act::ChangePassword).then_some(Feature::Passwords));
+        // The link of a site cannot be deleted.
+        setup.features.extend((aims.contains(&Act::RecreateLink) && random.chance(500)).then_some(Feature::Star));
         for aim in aims {
             let recovery = (!steps.is_empty() && random.chance(700)).then_some([Act::Repair, Act::FollowAdvice]);
             let preparation = random.chance(700).then(|| preparation(aim).to_vec());
@@ -94,7 +96,7 @@ fn preparation(act: Act) -> &'static [Act] {
         CreateGroup => &[DeleteGroup],
         CreateTopic => &[DeleteTopicEverywhere],
         MoveGroup => &[Switchover],
-        RecreateTopic => &[CreateTopic],
+        DeleteTopic | DeleteTopicEverywhere | RecreateTopic => &[CreateTopic],
         ReplaceInstance => &[MoveGroup],
         ReselectTopic | RecreateLink => &[Switchover, MoveGroup],
         Repair | SiteFailover => &[CutLine],
