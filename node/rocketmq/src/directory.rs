@@ -25,6 +25,9 @@ const AVOID_MASTER: Duration = Duration::from_secs(5);
 /// Time without use after which a route makes room for new ones. Nobody asks for those of deleted topics.
 const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
 
+/// Minimum interval between two searches for unused routes.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(300);
+
 /// Maximum number of cached routes.
 const MAX_TOPICS: usize = 100_000;
 
@@ -34,6 +37,7 @@ pub(crate) struct Directory {
     /// Name servers that did not answer, and when they are asked beside the first one again.
     resting: Mutex<HashMap<Arc<str>, Instant>>,
     routes: Mutex<HashMap<Arc<str>, RouteEntry>>,
+    pruned_at: Mutex<Instant>,
     brokers: Mutex<HashMap<Arc<str>, BrokerEntry>>,
     /// Topics whose proxy checks the message type, so copies must be marked.
     typed: Mutex<HashSet<Arc<str>>>,
@@ -69,6 +73,7 @@ impl Directory {
             current: AtomicUsize::new(0),
             resting: Mutex::default(),
             routes: Mutex::default(),
+            pruned_at: Mutex::new(Instant::now()),
             brokers: Mutex::default(),
             typed: Mutex::default(),
         }
@@ -135,10 +140,9 @@ impl Directory {
     pub(crate) fn keep(&self, route: Route) -> (Arc<Route>, Vec<Arc<str>>) {
         let route = Arc::new(route);
         let mut routes = lock(&self.routes);
-        if routes.len() == routes.capacity() {
+        if lock(&self.pruned_at).elapsed() >= PRUNE_INTERVAL {
             routes.retain(|_, cached| cached.due.elapsed() < UNUSED_AFTER);
-            let kept = routes.len();
-            routes.reserve(kept);
+            *lock(&self.pruned_at) = Instant::now();
         }
         if routes.len() >= MAX_TOPICS && !routes.contains_key(&route.topic) {
             routes.clear();
@@ -298,7 +302,7 @@ mod tests {
             directory.keep(Route { topic: number.to_string().into(), ..route(None) });
             tokio::time::advance(UNUSED_AFTER / 10).await;
         }
-        assert!(lock(&directory.routes).len() < 100 && directory.peek("991").is_some());
+        assert!(lock(&directory.routes).len() <= 11 && directory.peek("991").is_some());
     }
 
     #[test]
