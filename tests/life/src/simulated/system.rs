@@ -1,4 +1,4 @@
-//! Replaces the clocks and the random bytes of the C library, for the thread of the simulation.
+//! Replaces the clocks, the random bytes and the file locks of the C library, for the thread of the simulation.
 //!
 //! So `SystemTime`, `Instant` and the order of hash maps follow from the seed, also inside libraries. Other threads,
 //! such as those of sled, and the real world get the answers of the kernel.
@@ -13,6 +13,9 @@ use libc::{c_int, c_uint, c_void, clockid_t, timespec};
 
 /// All clocks begin here: 2027-01-15 08:00 UTC.
 const START: Duration = Duration::from_secs(1_800_000_000);
+
+/// Longest wait for a file lock, in real milliseconds.
+const LOCK_WAIT: u32 = 5_000;
 
 thread_local! {
     static ELAPSED: Cell<Option<Duration>> = const { Cell::new(None) };
@@ -51,4 +54,19 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint
         }
         length as isize
     })
+}
+
+/// The threads of sled hold its lock a little longer than its owner. Each further attempt to open it creates a hash
+/// map, which would change the keys of all later ones. So the first attempt waits.
+#[unsafe(no_mangle)]
+extern "C" fn flock(file: c_int, operation: c_int) -> c_int {
+    // SAFETY: the system call takes no pointer.
+    let attempt = || unsafe { libc::syscall(libc::SYS_flock, file, operation) as c_int };
+    for _ in 0..ELAPSED.get().map_or(0, |_| LOCK_WAIT) {
+        if attempt() == 0 {
+            return 0;
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    attempt()
 }
