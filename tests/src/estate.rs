@@ -44,7 +44,7 @@ impl StubBroker {
 }
 
 /// The topics, and what was sent to them. Messages go to all queues in turn.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Estate {
     broker: String,
     pub topics: u64,

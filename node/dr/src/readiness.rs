@@ -115,8 +115,8 @@ fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
             "both instances take producers: there is nothing to switch".to_owned()
         }
         Subject::Rehearsal => match cluster::days_since_move(facts)? {
-            0 => "the last switchover was today".to_owned(),
-            days => format!("the last switchover was {} ago", counted(days, "day")),
+            0 => "the last move was today".to_owned(),
+            days => format!("the last move was {} ago", counted(days, "day")),
         },
         Subject::Objective => {
             let goals = goals(facts, &judgement.loss, judgement.rto).into_iter().zip(["RPO", "RTO"]);

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use causeway_core::checkpoint::EXPIRED;
+use causeway_core::checkpoint::{Checkpoint, EXPIRED};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Fault;
 use causeway_rocketmq::wire::record::Record;
@@ -65,6 +65,16 @@ pub(crate) async fn check<Q: Queue>(
 ) -> Result<(Option<Fault>, (bool, u64)), RequestError> {
     let read = queue.read(boundary.offset, 1, Duration::ZERO).await?;
     Ok((judge(&read, boundary)?, read.answered()))
+}
+
+/// Returns a fault if a queue is not the one that a checkpoint was made in. Without a fingerprint, nothing shows that.
+///
+/// # Errors
+/// [`RequestError`] if the source does not answer.
+pub async fn check_source<Q: Queue>(queue: &Q, checkpoint: &Checkpoint) -> Result<Option<Fault>, RequestError> {
+    let Some(fingerprint) = checkpoint.fingerprint.filter(|_| checkpoint.source_next > 0) else { return Ok(None) };
+    let boundary = Boundary { offset: checkpoint.source_next - 1, witness: Witness::Fingerprint(fingerprint) };
+    Ok(check(queue, &boundary).await?.0)
 }
 
 /// Fingerprint for a checkpoint at the offset after this one, from a read of it.

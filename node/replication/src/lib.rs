@@ -75,6 +75,7 @@ use causeway_core::rules::RulesUntil;
 use causeway_core::stream::StreamSpec;
 use tokio::sync::Mutex;
 
+pub use crate::boundary::check_source;
 pub use crate::exit::PartitionExit;
 pub use crate::grpc::CopiedMessages;
 pub use crate::in_flight::{InFlight, OnItsWay};

@@ -1,6 +1,6 @@
 //! Chores beside a running link, on stub brokers: topics move to another link, and groups are deleted.
 
-use causeway_tests::estate::{Estate, StubBroker, commit, group};
+use causeway_tests::estate::{Estate, StubBroker, commit, group, topic};
 use causeway_tests::link::wait;
 use causeway_tests::members::succeeded;
 use causeway_tests::scenario::node::{Node, NodeSettings};
@@ -123,6 +123,42 @@ fn a_deleted_group_is_left_out_until_it_commits_and_the_standby_gets_its_groups_
     world.run("link resume dr");
     wait(&world.node, "/v1/links/dr", "the live group", |_| at_standby() == [true, false, false]);
     world.flow();
+}
+
+#[test]
+fn offsets_in_a_new_queue_do_not_move_a_group_over_the_copies_of_the_old_one() {
+    let mut world = World::start();
+    let (qd, ht, consumed) = (world.qd.stub.address(), world.ht.stub.address(), world.estate.clone());
+    world.estate.send(30, None);
+    world.run("link create dr --from qd --to ht");
+    world.estate.wait_copied(&ht, 0);
+    consumed.wait_consumed(&ht, 0);
+    assert!(world.node.stop().success());
+
+    (0..3).for_each(|number| world.qd.stub.store().delete_topic(&topic(number)));
+    let mut new = Estate::create(&qd, (3, 1), 20);
+    new.send(60, None);
+    new.consume_from(0);
+    world.node.start_again();
+    for number in 0..3 {
+        wait(&world.node, &format!("/v1/streams/dr.{}", topic(number)), "its fault", |it| it["state"] == "faulted");
+    }
+    consumed.wait_consumed(&ht, 0);
+}
+
+#[test]
+fn follow_group_counts_the_messages_that_it_passes() {
+    let mut world = World::start();
+    world.run("link create dr --from qd --to ht");
+    world.flow();
+    world.estate.send(30, None);
+    world.estate.wait_copied(&world.ht.stub.address(), 0);
+    commit(&world.ht.stub.address(), 0, 12);
+    wait(&world.node, "/v1/links/dr/groups", "the new home", |groups| groups["items"][0]["home"] == "ht");
+    world.estate.consume_from(0);
+    wait(&world.node, "/v1/links/dr/groups", "the lag", |groups| groups["items"][0]["repeated_messages"] == 9);
+    let plan = world.run("link follow-group dr readers-0 --dry-run");
+    assert!(plan.contains("that passes 9 messages of ht"), "{plan}");
 }
 
 #[test]

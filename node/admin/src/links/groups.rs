@@ -82,11 +82,16 @@ async fn follow(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let given: Vec<(i64, TargetOffsets)> = given.collect();
     let mut changes = Changes::new(&view);
     given.iter().for_each(|(given, standing)| changes.write(&group, standing, *given));
+    let steps = given.iter().filter_map(|(given, standing)| u64::try_from(given.saturating_sub(standing.found?)).ok());
+    let passed = steps.fold(0, u64::saturating_add);
     let moved = given.into_iter().filter(|(given, standing)| standing.found != Some(*given));
     let due: Vec<(TopicQueue, i64)> = moved.map(|(given, standing)| (standing.place, given)).collect();
     let queues = counted(due.len(), "queue");
     let would = if query.dry_run { "would be" } else { "is" };
-    let effects = vec![format!("group {group} {would} put where it stopped at {source}, in {queues} of {target}")];
+    let mut effects = vec![format!("group {group} {would} put where it stopped at {source}, in {queues} of {target}")];
+    if passed > 0 {
+        effects.push(format!("that passes {} of {target}, also any that {source} lacks", counted(passed, "message")));
+    }
     if !query.dry_run {
         // Recorded first, so that the link does not take them for offsets of consumers.
         for command in changes.into_commands() {

@@ -353,10 +353,18 @@ fn a_check_shows_all_of_its_findings() {
 }
 
 #[test]
+fn too_few_queues_at_the_standby_lead_to_its_settings() {
+    let view = state();
+    let mut facts = sound(&view);
+    facts.instances.proof = Known(Proof { probed: 1, problems: some(), lacks_queues: true, ..Proof::default() });
+    assert_eq!(check(facts, "standby").unwrap().advice.as_deref(), Some("causeway link drift dr"));
+}
+
+#[test]
 fn the_last_rehearsal_outlasts_the_audit_trail() {
     let view = state();
     let later = Facts { now: Timestamp(NOW.0 + 3 * 86_400_000), ..sound(&view) };
-    assert_eq!(check(later, "rehearsal").unwrap().message, "the last switchover was 3 days ago");
+    assert_eq!(check(later, "rehearsal").unwrap().message, "the last move was 3 days ago");
 }
 
 #[test]

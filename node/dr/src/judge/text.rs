@@ -159,7 +159,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         GroupsAtStandby(groups) => {
             format!(
-                "these groups have consumed at {to}, and would go on from their own offsets there: {}",
+                "these groups have offsets at {to} that this link did not write, and would go on from them: {}",
                 named(groups)
             )
         }
@@ -196,7 +196,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         Moving => "a switchover or failover of the link has not ended".to_owned(),
         NotRehearsed(None) => "the link has never been switched".to_owned(),
-        NotRehearsed(Some(days)) => format!("the last switchover was {days} days ago"),
+        NotRehearsed(Some(days)) => format!("the last move was {days} days ago"),
         RpoMissed(goal) => goal.sentence("RPO"),
         RtoMissed(goal) => goal.sentence("RTO"),
         RoutesInOneRegion(at) => format!("all nodes that serve routes are in the region of {at}"),
@@ -248,6 +248,9 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
         PrimaryAway(_) | RuleWaits(_) => format!("if {from} is lost: causeway link failover {name} --to {to}"),
         PrimaryUnopened(_) | PrimaryUnknown(_) | TopicsUnknown(_) => format!("causeway instance test {from}"),
+        StandbyImpaired(_) if facts.instances.proof.known().is_some_and(|proof| proof.lacks_queues) => {
+            format!("causeway link drift {name}")
+        }
         StandbyAway(_) | StandbyUnusable(_) | StandbyImpaired(_) | StandbyUnknown(_) | StandbyRisks(_)
         | StandbyEmpty | RtoMissed(_) => format!("causeway instance test {to}"),
         LinkPaused => format!("causeway link resume {name}"),

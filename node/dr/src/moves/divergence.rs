@@ -140,7 +140,9 @@ impl Stranded {
         let is_change = !dry_run && (is_decided && link.undecided || !stretches.is_empty());
         let command =
             Command::SkipUncopied { link: link.spec.name.clone(), of: standby.clone(), stretches, is_decided };
-        (vec![first, then], is_change.then_some(command))
+        let paused = (link.desired == DesiredState::Paused)
+            .then(|| format!("the link is paused, and copies nothing before: causeway link resume {}", link.spec.name));
+        ([first, then].into_iter().chain(paused).collect(), is_change.then_some(command))
     }
 }
 

@@ -51,6 +51,8 @@ pub struct Proof {
     pub problems: Vec<String>,
     /// Topics that a broker lacks. They are one of the problems.
     pub missing: Vec<String>,
+    /// True if a topic has too few queues, which is another one.
+    pub lacks_queues: bool,
     /// Risks, and parts of the proof that could not be made.
     pub warnings: Vec<String>,
     pub hazards: Hazards,

@@ -20,6 +20,7 @@
 
 mod deliveries;
 mod plan;
+mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -349,6 +350,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             failures.extend(plan.why.map(|why| (place.group.clone(), why)));
             due.entry(&place.group).or_default().extend(plan.due);
         }
+        failures.extend(self.hold_back_unverified(ends, &mut due).await);
         due.retain(|_, due| !due.is_empty());
         let free = futures::stream::iter(due).map(|(group, due)| async move {
             let obstacle = self.obstacle(ends, group).await;

@@ -1,6 +1,7 @@
 //! Knowledge about the end of a source queue that does not come from its reader.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use causeway_core::ids::Timestamp;
 
@@ -26,6 +27,15 @@ impl PartitionGauge {
     pub fn waits_at(&self) -> Option<i64> {
         let waits = self.trusts_poll.load(Ordering::Relaxed) && self.answers.is_polled();
         known(&self.source_maximum).filter(|end| waits && known(&self.durable_next) == Some(*end))
+    }
+
+    /// True if a run has copied a message that is at most so old, and has not lost the source since.
+    #[must_use]
+    pub fn has_recent_copy(&self, within: Duration, now: Timestamp) -> bool {
+        let age = known(&self.newest_store_timestamp).map(|stored| now.0.abs_diff(self.stored_at(stored).0));
+        self.runs.load(Ordering::Acquire)
+            && self.trusts_poll.load(Ordering::Relaxed)
+            && age.is_some_and(|age| Duration::from_millis(age) <= within)
     }
 
     /// Records that the broker answered a request of `asked_at`, while it held the pull at `end`.

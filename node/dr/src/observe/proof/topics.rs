@@ -37,6 +37,7 @@ pub(super) fn check_queues(view: &State, link: &Link, at: &Name, tables: &Tables
         unwritable.extend((found().map(|real| real.write_queues).max() == Some(0)).then_some(topic));
         proof.open.extend(found().any(|real| real.permission.is_writable()).then(|| topic.clone()));
     }
+    proof.lacks_queues |= !(unreadable.is_empty() && unwritable.is_empty());
     proof.missing.extend(missing.iter().map(|topic| (*topic).clone()));
     proof.problems.extend(some(missing).map(|topics| format!("topics are missing at its brokers: {topics}")));
     proof.problems.extend(some(unreadable).map(|topics| format!("consumers cannot read all queues of {topics}")));
