@@ -50,7 +50,7 @@ pub(crate) struct Account {
     pub(crate) topics: &'static [&'static str],
     /// The instance that its consumers use.
     pub(crate) home: usize,
-    /// The instance at which it last got a message. Brokers keep no trace of a visit to another one.
+    /// The last primary at which it got a message. Brokers keep no trace of a visit to another one.
     pub(crate) seen_at: usize,
     pub(crate) consumed: Ids,
     /// Consumed messages that it has to get again, after a reset.

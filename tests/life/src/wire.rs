@@ -25,6 +25,9 @@ pub(crate) const CLEAN_EXPIRED_QUEUES: i32 = 306;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Apache's servers close a connection that has been idle for 120 s.
+const LONGEST_IDLE: Duration = Duration::from_secs(100);
+
 /// A request with these fields.
 macro_rules! frame {
     ($code:expr $(, $name:ident = $value:expr)* $(,)?) => {
@@ -71,7 +74,8 @@ pub(crate) struct Queue {
 pub(crate) struct Wire {
     signs: bool,
     timeout: Duration,
-    connections: BTreeMap<String, (Box<dyn Stream>, BytesMut)>,
+    /// With the time of their last answer.
+    connections: BTreeMap<String, (Box<dyn Stream>, BytesMut, Instant)>,
     heartbeats: BTreeMap<String, Instant>,
 }
 
@@ -101,8 +105,8 @@ impl Wire {
             sign(&mut request, ADMIN);
         }
         let (mut stream, mut received) = match self.connections.remove(address) {
-            Some(connection) => connection,
-            None => (connect(address).await.ok()?, BytesMut::new()),
+            Some((stream, received, used_at)) if used_at.elapsed() < LONGEST_IDLE => (stream, received),
+            _ => (connect(address).await.ok()?, BytesMut::new()),
         };
         let exchange = async {
             let mut bytes = BytesMut::new();
@@ -118,7 +122,7 @@ impl Wire {
             }
         };
         let answer = timeout(self.timeout, exchange).await.ok()??;
-        self.connections.insert(address.to_owned(), (stream, received));
+        self.connections.insert(address.to_owned(), (stream, received, Instant::now()));
         Some(answer)
     }
 

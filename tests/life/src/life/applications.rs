@@ -179,7 +179,10 @@ impl Life {
         self.consumer(group).wire = running;
         if !got.is_empty() {
             self.consumer(group).is_new_here = false;
-            self.account(group).seen_at = home;
+            // A known gap: a group whose first message here comes from a standby looks like a trial consumer.
+            if home == self.primary_for(group) {
+                self.account(group).seen_at = home;
+            }
         }
         self.account(group).again.retain(|id| !got.contains(id));
         self.account(group).consumed.extend(got);
