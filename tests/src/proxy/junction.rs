@@ -18,14 +18,14 @@ pub struct Junction {
 
 impl Junction {
     /// Listens on a free loopback port and forwards to `upstream`, which may start later. `way` returns the group of a
-    /// new client, below `ways`, from its address.
-    pub fn start(upstream: &str, ways: usize, way: impl Fn(SocketAddr) -> usize + Send + 'static) -> Self {
+    /// new client, below `ways`, from its address and that of the junction.
+    pub fn start(upstream: &str, ways: usize, way: impl Fn([SocketAddr; 2]) -> usize + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap_or_else(|error| panic!("cannot listen: {error}"));
         let upstream = upstream.parse().unwrap_or_else(|error| panic!("{upstream} is no address: {error}"));
         let address = listener.local_addr().unwrap();
         let ways: Vec<_> = (0..ways).map(|_| Arc::new(Faults::new(upstream))).collect();
         let chosen = ways.clone();
-        let choose = move |client: SocketAddr| Arc::clone(&chosen[way(client)]);
+        let choose = move |client: SocketAddr| Arc::clone(&chosen[way([client, address])]);
         let acceptor = Some(spawn(move || accept(&listener, choose)));
         Self { address, ways, acceptor }
     }

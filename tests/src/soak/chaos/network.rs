@@ -39,7 +39,7 @@ impl Network {
         let (place, count) = (self.junctions.len(), self.regions.len());
         let (folder, nodes) = (self.folder.clone(), count);
         // Clients that are no nodes, such as `cluster join`, belong to the last group.
-        let way = move |client: SocketAddr| node_of(client, &folder, nodes).unwrap_or(nodes);
+        let way = move |ends| node_of(ends, &folder, nodes).unwrap_or(nodes);
         let junction = Junction::start(listen, count + 1, way);
         for from in (0..count).filter(|from| self.regions[*from] != self.regions[place]) {
             junction.set_delay(from, delay);
@@ -71,8 +71,8 @@ impl Network {
 }
 
 /// Place of the node whose process owns the client's end of a connection. Its command line contains its folder.
-fn node_of(client: SocketAddr, folder: &Path, nodes: usize) -> Option<usize> {
-    let inode = inode_of(client)?;
+fn node_of(ends: [SocketAddr; 2], folder: &Path, nodes: usize) -> Option<usize> {
+    let inode = inode_of(ends)?;
     let wanted = format!("socket:[{inode}]");
     let processes = fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
     for process in processes {
@@ -92,20 +92,22 @@ fn node_of(client: SocketAddr, folder: &Path, nodes: usize) -> Option<usize> {
     None
 }
 
-/// Inode of the connected socket with this local IPv4 address.
-fn inode_of(client: SocketAddr) -> Option<u64> {
-    let SocketAddr::V4(client) = client else { return None };
-    let local = format!("{:08X}:{:04X}", u32::from(*client.ip()).swap_bytes(), client.port());
+/// Inode of the socket with this local and remote IPv4 address. Several sockets can share the local one.
+fn inode_of(ends: [SocketAddr; 2]) -> Option<u64> {
+    let [SocketAddr::V4(local), SocketAddr::V4(remote)] = ends else { return None };
+    let ends = [local, remote].map(|end| format!("{:08X}:{:04X}", u32::from(*end.ip()).swap_bytes(), end.port()));
     let table = fs::read_to_string("/proc/net/tcp").ok()?;
     table.lines().skip(1).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        (fields.next()? == local).then(|| fields.nth(7)?.parse().ok())?
+        (ends == [fields.next()?, fields.next()?]).then(|| fields.nth(6)?.parse().ok())?
     })
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::{TcpListener, TcpStream};
+    use std::os::fd::AsRawFd as _;
+    use std::os::unix::fs::MetadataExt as _;
 
     use super::{inode_of, node_of};
 
@@ -113,12 +115,12 @@ mod tests {
     fn a_client_is_identified_by_its_socket() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (_server, address) = listener.accept().unwrap();
-        assert_eq!(address, client.local_addr().unwrap());
-        let inode = inode_of(address).unwrap();
-        let mine = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-        let mine = mine.filter_map(|entry| std::fs::read_link(entry.path()).ok());
-        assert!(mine.into_iter().any(|target| target.as_os_str() == format!("socket:[{inode}]").as_str()));
-        assert_eq!(node_of(address, std::path::Path::new("/no/such/folder"), 3), None);
+        // The server's end has the local address of the listener.
+        for socket in &[client, listener.accept().unwrap().0] {
+            let ends = [socket.local_addr().unwrap(), socket.peer_addr().unwrap()];
+            let inode = std::fs::metadata(format!("/proc/self/fd/{}", socket.as_raw_fd())).unwrap().ino();
+            assert_eq!(inode_of(ends), Some(inode));
+            assert_eq!(node_of(ends, std::path::Path::new("/no/such/folder"), 3), None);
+        }
     }
 }
