@@ -254,7 +254,9 @@ fn three_sites_survive_the_loss_of_two_primaries() {
     delivers(&world, 3);
 
     // Nothing is known of a standby that cannot be compared.
-    world.run("causeway link refill ring");
-    world.expect_refusal("causeway link verify ring", "compared");
-    assert!(world.node.get("/v1/links/ring")["figures"]["rpo_seconds"].is_null());
+    world.expect_refusal("causeway link refill ring", "no broker of hohhot answers");
+    world.run("causeway link refill far");
+    world.lose("beijing");
+    world.expect_refusal("causeway link verify far", "compared");
+    assert!(world.node.get("/v1/links/far")["figures"]["rpo_seconds"].is_null());
 }
