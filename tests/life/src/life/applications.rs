@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 
 use causeway_rocketmq::wire::code::request;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::setup::BROKER_TIMEOUT;
 use super::{EVENTS, Life};
 use crate::act::{GROUPS, INSTANCES, TOPICS};
 use crate::api::items;
 use crate::history::Feature;
-use crate::ledger::{Account, Ids, id_of};
+use crate::ledger::{Account, Holdings, Ids, id_of};
 use crate::outcome::{Checked, Checker};
 use crate::wire::{HEARTBEAT, Wire, carrying, frame};
+
+/// Time in which an offset is synced, and reaches the disk and the slave of its broker.
+const SAVING_SECONDS: u64 = 10;
 
 #[derive(Default)]
 pub(super) struct Consumer {
@@ -28,6 +32,7 @@ pub(super) struct Consumer {
     begun: BTreeSet<&'static str>,
     /// Number of their queues when it last read them.
     queues: usize,
+    reset_at: Option<Instant>,
 }
 
 /// A group that finds no offset after a move begins at the end of the queue, as Apache's consumers do by default.
@@ -101,6 +106,7 @@ impl Life {
     pub(super) async fn reset(&mut self, group: &'static str, is_to_end: bool) -> bool {
         let Some(home) = self.home(group).filter(|home| self.is_whole(*home)) else { return false };
         self.connect(&mut self.new_wire(), group, home).await;
+        self.consumer(group).reset_at = Some(Instant::now());
         // At a standby where the group has never got a message, this looks like a broker that has lost its offsets.
         let is_noticed = [self.account(group).seen_at, self.primary_for(group)].contains(&home);
         for queue in self.queues(home, topics_of(group)).await {
@@ -115,6 +121,18 @@ impl Life {
             }
         }
         true
+    }
+
+    /// After a broker was killed. A known gap: if a primary forgets a reset that the link has just brought, its old
+    /// offsets look like those of consumers.
+    pub(super) fn forget_resets(&mut self, at: usize) {
+        for group in Vec::from_iter(self.consumers.keys().copied()) {
+            let is_recent =
+                self.consumers[group].reset_at.is_some_and(|time| time.elapsed().as_secs() < SAVING_SECONDS);
+            if self.home(group) == Some(at) || is_recent && self.primary_for(group) == at {
+                self.account(group).again.clear();
+            }
+        }
     }
 
     /// Returns true if that is a change.
@@ -232,10 +250,19 @@ impl Life {
         let got = self.poll(&mut self.new_wire(), (group, standby), most, None).await;
         // A known gap: no broker can tell this from a group that has stayed at the old primary.
         if self.consumer(group).is_new_here {
-            self.account(group).excused.extend(&got);
+            let Holdings { destroyed, present, .. } = &self.ledger.instances[standby];
+            let passed = &got | &(destroyed - present);
+            self.account(group).excused.extend(passed);
         }
         self.consumer(group).tried.extend(got);
         true
+    }
+
+    /// A known gap: a group whose trial consumer's offsets were accepted counts as moved.
+    pub(super) fn accept_trial(&mut self, group: &str, at: usize) {
+        if self.consumers.get(group).is_some_and(|consumer| !consumer.tried.is_empty()) {
+            self.account(group).seen_at = at;
+        }
     }
 
     pub(super) async fn move_groups(&mut self) -> Checked {

@@ -35,8 +35,7 @@ impl Life {
         consumers.chain([&mut self.admin, &mut self.producer.wire]).for_each(|wire| wire.disconnect(&address));
         if matches!(change, BrokerChange::Kill) {
             // It forgets its last seconds: resets of offsets, and which delayed messages it has delivered.
-            let at_home = self.ledger.groups.values_mut().filter(|account| account.home == at);
-            at_home.for_each(|account| account.again.clear());
+            self.forget_resets(at);
             let delivered = &self.ledger.instances[at].present;
             self.ledger
                 .exempt
@@ -57,6 +56,17 @@ impl Life {
             }
         }
         true
+    }
+
+    /// Gives drained brokers their write permission back. Returns true if there were any.
+    pub(super) async fn reopen_brokers(&mut self, at: usize) -> bool {
+        let before = self.instances[at].brokers;
+        for broker in (0..before.len()).filter(|broker| before[*broker] == BrokerState::Drained) {
+            let open = carrying(frame!(UPDATE_BROKER_CONFIG), "brokerPermission=6");
+            self.admin.expect(&self.world.broker_address(at, broker), open).await;
+            self.instances[at].brokers[broker] = BrokerState::Running;
+        }
+        before != self.instances[at].brokers
     }
 
     /// Only while another master has all topics.

@@ -60,6 +60,9 @@ impl Life {
         path.extend(skipped.map(|skipped| format!("&accept_skipped={skipped}")));
         self.api.post(&path).await?;
         self.accept(&plan["loss"]);
+        if kinds(&plan).contains(&"skips_ahead") {
+            items(&plan["loss"]["groups"]).iter().for_each(|group| self.accept_trial(text(&group["name"]), standby));
+        }
         Ok(plan)
     }
 

@@ -175,7 +175,8 @@ impl Life {
                 let mut brokers = BROKERS.iter().zip(self.instances[link.primary].brokers);
                 let is_in_vain = link.view["operation"]["step"] == "giving"
                     && brokers.any(|(name, state)| state == BrokerState::Retired && waits_for.contains(name));
-                (is_in_vain || ["could not take over", "has lost"].iter().any(|cause| waits_for.contains(cause)))
+                let causes = ["could not take over", "has lost", "check brokerPermission"];
+                (is_in_vain || causes.iter().any(|cause| waits_for.contains(cause)))
                     && self.api.post(&format!("links/{}:abort", link.name)).await.is_ok()
             }
             ["link", "divergence", ..] => self.decide(false).await?,
@@ -213,6 +214,9 @@ impl Life {
         }
         if advice.contains("delete one of the links") && link.name == "ring" {
             return Ok(self.api.call("DELETE", "links/ring", &Value::Null).await.is_ok());
+        }
+        if advice.contains("check brokerPermission") {
+            is_done |= self.reopen_brokers(link.primary).await;
         }
         if advice.contains("no topic is copied") {
             is_done |= self.create_topic(TOPICS[usize::from(link.name != OWN_LINK)]).await;
