@@ -104,6 +104,7 @@ impl State {
         super::refill::expect_gaps(&mut link, &standby, entry);
         if *at == standby {
             super::ending::open_again(&mut link);
+            super::refill::close_again(&mut link, at, entry);
         }
         self.keep_changed(link, entry);
         Some(())

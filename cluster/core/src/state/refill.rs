@@ -131,9 +131,7 @@ impl State {
                 expect_gaps(&mut link, at, entry);
             }
             // A backup may be from a time at which the topics were open.
-            if link.is_closed(at) && link.copies_both_ways() && link.operation.is_none() {
-                link.operation = Some(super::operation::closing(&link, entry));
-            }
+            close_again(&mut link, at, entry);
             self.keep_changed(link, entry);
             self.instances.entry(at.clone()).and_modify(|instance| instance.extensions.emptied_at = Some(entry.at));
         }
@@ -333,6 +331,13 @@ fn stop_if_twins_lost(partition: &mut Partition, since: Timestamp) -> Option<()>
         partition.fault = Some(RaisedFault { fault, since });
     }
     Some(())
+}
+
+/// Has the topics of a standby closed that may have been a primary.
+pub(super) fn close_again(link: &mut Link, at: &Name, entry: Entry) {
+    if link.is_closed(at) && link.copies_both_ways() && link.operation.is_none() {
+        link.operation = Some(super::operation::closing(link, entry));
+    }
 }
 
 /// Lets a link copy in both directions without a move of its own.
