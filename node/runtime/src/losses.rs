@@ -196,6 +196,9 @@ async fn look(client: &Client, expected: &Expected<'_>) -> Result<Finding, Reque
         // Only the broker itself proves that a topic is gone.
         Err(failure) => match client.topic_settings_on(broker, topic).await {
             Ok(None) if !is_delay_topic(topic) => Ok(Finding::Topic),
+            Ok(Some(settings)) if expected.may_be_removed && settings.read_queues <= expected.queue.queue => {
+                Ok(Finding::Whole)
+            }
             // A queue that cannot be read still tells its end.
             Ok(Some(_)) => {
                 let (_, end) = client.bounds_by_name(&queue_of(topic, &expected.queue)).await?;

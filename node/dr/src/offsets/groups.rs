@@ -105,12 +105,15 @@ impl TargetOffsets {
     /// the target.
     #[must_use]
     pub fn given(&self, is_both_ways: bool) -> Option<i64> {
-        if is_both_ways {
+        if !is_both_ways {
+            Some(self.clear)
+        } else if self.passed != (0..0) || self.is_passed_exact {
             // A group that has consumed none of them belongs before the first.
-            return (self.passed != (0..0) || self.is_passed_exact)
-                .then(|| self.wanted.min(self.passed.end.max(self.passed.start)));
+            Some(self.wanted.min(self.passed.end.max(self.passed.start)))
+        } else {
+            // Going back passes none.
+            (self.found > Some(self.wanted)).then_some(self.wanted)
         }
-        Some(self.clear)
     }
 }
 

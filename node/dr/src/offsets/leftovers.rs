@@ -25,7 +25,7 @@ pub(super) const NOTICED_WITHIN: i64 = 120_000;
 /// Maximum number of groups that one command forgets.
 const MOST_GROUPS: usize = 1_000;
 
-/// Sets back offsets beyond the end of their queue. Brokers of 4.x keep those of a deleted topic, and all brokers
+/// Sets back offsets that are older than their queue. Brokers of 4.x keep those of a deleted topic, and all brokers
 /// those of a queue that began again. Once the queue has grown, the group would skip its first messages.
 ///
 /// # Errors
@@ -52,20 +52,31 @@ pub(crate) async fn clamp_offsets(
             }
         }
     }
-    let clamp = async |place: TopicQueue, groups: Vec<(String, i64)>| {
-        let (_, end) = client.bounds_by_name(&place.queue()).await?;
-        if groups.iter().all(|(_, offset)| *offset <= end) {
+    let groups_at = |end| link.homes.iter().filter(move |(_, home)| *home == end).map(|(place, _)| &place.group);
+    let synced = &BTreeSet::from_iter(groups_at(link.other_instance(at))) - &groups_at(at).collect();
+    let clamp = async |place: TopicQueue, mut groups: Vec<(String, i64)>| {
+        let (first, end) = client.bounds_by_name(&place.queue()).await?;
+        let is_new = first == 0 && end > 0 && may_have_begun_again(&client, &place.queue()).await.unwrap_or(false);
+        // The link writes these again, if the other instance has any.
+        let is_synced = |full: &str| names.own(full).is_some_and(|group| synced.contains(&group));
+        groups.retain(|(group, offset)| *offset > end || is_new && is_synced(group));
+        if groups.is_empty() {
             return Ok(());
         }
         let recent = if end > 0 { first_recent(&client, &place.queue()).await.unwrap_or(end).min(end) } else { 0 };
-        for (group, offset) in groups.into_iter().filter(|(_, offset)| *offset > end) {
-            tracing::info!(instance = %at, group, place.topic, %place.queue, offset, end, "an offset beyond the end of its queue is set back");
+        for (group, offset) in groups {
+            tracing::info!(instance = %at, group, place.topic, %place.queue, offset, end, "an offset from before a loss is set back");
             unless_refused(client.write_offset_by_name(&place.queue(), &group, recent).await)?;
         }
         Ok(())
     };
     let clamped = futures::stream::iter(queues).map(|(place, groups)| clamp(place, groups));
     Ok(clamped.buffer_unordered(CONCURRENCY).map(unless_refused).try_collect().await?)
+}
+
+/// True if a queue has only recent messages, and its broker has deleted older ones.
+async fn may_have_begun_again(client: &Client, queue: &Queue) -> Result<bool, Error> {
+    Ok(first_recent(client, queue).await? == 0 && client.retained_since(&queue.broker).await?.is_some())
 }
 
 /// Offset of the first message that may be newer than a loss.

@@ -238,7 +238,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let looks = &comparison.groups;
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
         let now = self.keeping.proposer.view();
-        let Some(link) = now.links.get(&link.spec.name).filter(|now| now.id == link.id) else { return Ok(None) };
+        let Some(link) = self.same_link(&now) else { return Ok(None) };
         let new = first_homes(link, self.way, looks);
         self.settle(new.clone(), false).await?;
         self.settle(self.deleted_at_standby(&ends, &comparison).await, true).await?;
@@ -401,8 +401,13 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         self.settle(moved, true).await
     }
 
+    /// None after a reset. That drops the records of written offsets, which then look like those of consumers.
+    fn same_link<'b>(&self, now: &'b State) -> Option<&'b Link> {
+        now.link_by_id(self.link.id).filter(|link| link.extensions.reset_at == self.link.extensions.reset_at)
+    }
+
     async fn settle(&self, homes: BTreeMap<GroupTopic, Name>, seen: bool) -> Result<(), RequestError> {
-        if homes.is_empty() {
+        if homes.is_empty() || self.same_link(&self.keeping.proposer.view()).is_none() {
             return Ok(());
         }
         tracing::debug!(link = %self.link.spec.name, from = %self.way.0, ?homes, seen, "groups get their homes");

@@ -91,7 +91,7 @@ impl Question<'_> {
     async fn answer(self, places: &mut OffsetMap) -> Answers {
         let mut answers = Answers::new();
         let Some(checkpoint) = &self.partition.checkpoint else { return answers };
-        for offset in self.offsets {
+        for &offset in &self.offsets {
             let answer = match self.wanted {
                 Wanted::Place => places.of(&self.copies, checkpoint, offset).await,
                 Wanted::EndOfCopies => places.end_of_copies_before(&self.copies, checkpoint, offset).await,
@@ -108,11 +108,20 @@ impl Question<'_> {
             let oldest = async { places.passed(&self.copies, checkpoint, self.copies.minimum().await?).await };
             answers.insert(OLDEST, oldest.await.map(Some).map_err(|failure| failure.why));
         }
-        if answers.values().any(Result::is_err) && is_removed(&self.copies).await {
+        if answers.values().any(Result::is_err) && self.are_copies_gone(places).await {
             // No group consumes these copies any more, so their offsets place none.
             answers.retain(|_, answer| answer.is_ok());
         }
         answers
+    }
+
+    /// True if their queue is removed, or has lost copies that the partition can never make again.
+    async fn are_copies_gone(&self, places: &OffsetMap) -> bool {
+        let last = self.partition.checkpoint.as_ref().and_then(|done| done.last_copy);
+        match last.filter(|_| self.partition.queue.phase.is_over()) {
+            Some(last) if matches!(places.is_intact(&self.copies, last).await, Ok(false)) => true,
+            _ => is_removed(&self.copies).await,
+        }
     }
 }
 

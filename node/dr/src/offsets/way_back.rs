@@ -3,7 +3,7 @@
 //! A two-way link copies them to the source, where the groups are consumed. The copies carry the offsets of their
 //! originals, so an offset among the copies gives the offset up to which the originals are consumed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -26,6 +26,8 @@ pub(super) struct WayBack<'a> {
     pub(super) topic: &'a str,
     /// Queue that holds the copies.
     pub(super) copies: TopicQueue,
+    /// True if that queue was taken away.
+    is_removed: bool,
     pub(super) id: &'a PartitionId,
     pub(super) partition: &'a Partition,
 }
@@ -43,11 +45,14 @@ pub(super) fn ways_back<'a>(
     let whole = streams.filter(|stream| stream.spec.rules.select_everything());
     let partitions = whole.flat_map(|stream| {
         let topic = stream.link.as_ref().map_or(stream.spec.target.topic.as_str(), |member| member.topic.as_str());
+        let readers = view.opposite_of(stream).into_iter().flat_map(|opposite| view.partitions_of(opposite.id));
+        let ended = readers.filter(|(_, reader)| reader.queue.phase.end().is_some() && !reader.queue.is_replaced());
+        let ended = BTreeSet::from_iter(ended.map(|(id, reader)| reader.source(id).queue_id()));
         let partitions = view.partitions_of(stream.id);
         partitions.filter(move |(id, partition)| can_be_consumed(id, partition, masters)).map(move |(id, partition)| {
             let source = TopicQueue { topic: stream.spec.source.topic.clone(), queue: partition.source(id).queue_id() };
             let copies = TopicQueue { topic: stream.spec.target.topic.clone(), queue: partition.target.clone() };
-            (source, WayBack { topic, copies, id, partition })
+            (source, WayBack { topic, copies, is_removed: ended.contains(&partition.target), id, partition })
         })
     });
     partitions.filter(|(_, back)| back.partition.fault.is_none()).collect()
@@ -59,6 +64,13 @@ pub(super) fn has_new_target(partition: &Partition) -> bool {
 }
 
 impl WayBack<'_> {
+    /// False for an offset among copies that cannot be read any more. Only a node that had read them could translate
+    /// it, so the sync would disagree with `follow-group`.
+    pub(super) fn can_translate(&self, offset: i64) -> bool {
+        let last = self.partition.checkpoint.as_ref().and_then(|done| done.last_copy);
+        !self.is_removed || last.is_none_or(|last| last.target_offset < offset)
+    }
+
     /// Originals that a group has consumed. `None` if it has not started with their copies. Messages from before
     /// copying started have no copy, so the range starts after them and the group has to consume them at the target.
     ///

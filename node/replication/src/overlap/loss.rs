@@ -31,10 +31,14 @@ pub struct Expected<'a> {
     fingerprint: Option<u64>,
     /// True if the committed state already shows a loss.
     pub is_lost: bool,
+    /// True for a queue of a primary that only the way back needs. Its owner may take it away.
+    pub may_be_removed: bool,
 }
 
 /// The queues of a stream at one of its instances.
 pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl Iterator<Item = Expected<'a>> {
+    let may_be_removed =
+        stream.spec.target.instance == *at && view.link_of_stream(stream).is_some_and(|link| !link.may_fill(at));
     open_partitions(view, stream).filter_map(move |(id, partition)| {
         let (checkpoint, is_lost) = (partition.checkpoint.as_ref(), shows_loss(view, stream, partition, at));
         // A comparison needs all queues, also empty ones.
@@ -58,7 +62,7 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
             .map_or(0, |copy| copy.target_offset.saturating_add(1));
         // A stopped partition does not miss its copies.
         let end = if partition.fault.is_some() { end.max(copied_to) } else { end };
-        Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost })
+        Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost, may_be_removed })
     })
 }
 

@@ -50,6 +50,8 @@ pub struct OffsetMap {
     has_adopted: Option<bool>,
     /// There is no copy before this target offset.
     copies_from: i64,
+    /// True if the source queue has ended or is retired, so that the partition does not notice lost copies.
+    is_over: bool,
     found: BTreeMap<i64, i64>,
     /// Those of them whose copy was not seen.
     unproven: BTreeSet<i64>,
@@ -94,6 +96,7 @@ impl OffsetMap {
             originals_from: 0,
             has_adopted: partition.overlap().map(|_| false),
             copies_from: partition.overlap().map_or(0, |overlap| overlap.copies_from),
+            is_over: partition.queue.phase.is_over(),
             found,
             unproven: BTreeSet::new(),
             missed,
@@ -123,6 +126,7 @@ impl OffsetMap {
             && self.own.stream.generation == partition.generation
             && self.target == Self::life(partition)
             && self.began == Self::began(partition)
+            && self.is_over == partition.queue.phase.is_over()
     }
 
     /// Returns true if both are about the same copies.
@@ -352,9 +356,12 @@ impl OffsetMap {
     async fn first_from<Q: Queue>(
         &self,
         queue: &Q,
-        last: LastCopy,
+        mut last: LastCopy,
         from: i64,
     ) -> Result<Option<OwnCopy>, RequestError> {
+        if self.is_over {
+            last.target_offset = last.target_offset.min(queue.maximum().await?.saturating_sub(1));
+        }
         Search::new(queue, &self.own, self.originals_from, last).first_from(from.max(self.copies_from)).await
     }
 

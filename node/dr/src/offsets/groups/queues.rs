@@ -14,7 +14,7 @@ use causeway_runtime::queue_life::can_be_consumed;
 
 use super::common::Common;
 use super::tables::Missing;
-use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TopicQueue, stand};
+use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TargetOffsets, TopicQueue, stand};
 use crate::offsets::translator::{Found, OffsetTranslator, Question, Wanted};
 use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
 
@@ -114,7 +114,7 @@ impl<'a> Queues<'a> {
                     questions.entry(part.id).or_insert_with(new).offsets.insert(offset);
                 }
                 if let Some(back) = self.ways_back.get(place)
-                    && let Some(offset) = consumed.get(&back.copies)
+                    && let Some(offset) = consumed.get(&back.copies).filter(|offset| back.can_translate(**offset))
                 {
                     let new = || question(Wanted::Passed, back.partition, &ends.source, &back.copies);
                     questions.entry(back.id).or_insert_with(new).offsets.insert(*offset);
@@ -149,9 +149,9 @@ impl<'a> Queues<'a> {
                 passed = Some(Ok(self.common.last_row(place)));
             }
             let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, back, consumed)), back) {
+                // Its broker may no longer have the queue.
+                (_, Some(back)) if offset.is_none() && back.partition.queue.phase.is_over() => continue,
                 (Some((first, of_parts)), _) => (first.topic, of_parts),
-                // Its broker may no longer have the topic.
-                (None, Some(back)) if offset.is_none() && back.partition.queue.phase.is_over() => continue,
                 (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
                 _ => continue,
             };
@@ -170,9 +170,28 @@ impl<'a> Queues<'a> {
                 standing.unconsumed =
                     back.and_then(|back| translator.next_original(back.id, *consumed.get(&back.copies)?));
                 self.common.hold_back(standing, consumed);
+                hold_before_comparison(standing, &of_parts);
             }
         }
         looks
+    }
+}
+
+/// Keeps a group in its place while it needs messages that had expired at the source before a comparison. The target
+/// may still have them, and no span says where.
+fn hold_before_comparison(standing: &mut TargetOffsets, consumed: &[(&Part<'_>, i64)]) {
+    let Some(found) = standing.found else { return };
+    let is_before = |(part, next): &(&Part<'_>, i64)| {
+        part.partition.overlap().is_some_and(|overlap| {
+            found < overlap.copies_from
+                && *next < overlap.compared.start
+                && overlap.spans.iter().all(|span| *next < span.source.start)
+        })
+    };
+    if consumed.iter().any(is_before) {
+        let TargetOffsets { wanted, committed, clear, reached, .. } = standing;
+        let offsets = [wanted, committed, clear].into_iter().chain(consumed.iter().all(is_before).then_some(reached));
+        offsets.for_each(|offset| *offset = found.min(*offset));
     }
 }
 
@@ -191,12 +210,11 @@ fn passed(
     });
     let bare_end = bare_ends.reduce(|one, other| Some(one?.max(other?))).flatten();
     let Some(back) = back else { return (bare_end == Some(0)).then_some(Ok(BEFORE_ALL..0)) };
-    // The queue for the copies may not even exist.
-    if !parts.is_empty()
-        && !consumed.contains_key(&back.copies)
-        && back.partition.checkpoint.as_ref().is_none_or(|done| done.last_copy.is_none())
-        && present.is_none()
-    {
+    // The queue for the copies may not exist yet, or no longer.
+    let among_copies = consumed.get(&back.copies).copied();
+    let is_unplaced = !back.can_translate(among_copies.unwrap_or(0))
+        || among_copies.is_none() && back.partition.checkpoint.as_ref().is_none_or(|done| done.last_copy.is_none());
+    if !parts.is_empty() && is_unplaced && present.is_none() {
         return Some(Ok(BEFORE_ALL..back.partition.activations.first().map_or(0, |first| first.from)));
     }
     let is_at_start = bare_end.is_some() || consumed.get(&back.copies) == Some(&0);

@@ -8,12 +8,13 @@ use causeway_core::fault::Fault;
 use causeway_core::ids::Incarnation;
 use causeway_core::link::GroupTopic;
 use causeway_core::name::Name;
+use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
-use causeway_replication::clock;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
 use causeway_replication::request_error::RequestError;
-use causeway_replication::rocketmq::TargetQueue;
+use causeway_replication::rocketmq::{SourceQueue, TargetQueue};
+use causeway_replication::{check_source, clock};
 use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::proposer::Proposer;
 use futures::{StreamExt as _, TryFutureExt as _};
@@ -23,6 +24,7 @@ use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::End;
 use crate::offsets::leftovers::NOTICED_WITHIN;
 use crate::offsets::policy::Judgement;
+use crate::offsets::translator::is_removed;
 use crate::offsets::written::written;
 
 /// Result for a group in a topic.
@@ -58,7 +60,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             // Offsets also go back with a queue that begins again.
             for (standing, _) in &judgement.due {
                 let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
-                if let Err(RequestError { why, .. }) = self.expect_copies(&queue, standing).await {
+                let checked = self.expect_copies(&queue, standing).and_then(|()| self.expect_originals(ends, standing));
+                if let Err(RequestError { why, .. }) = Box::pin(checked).await {
                     return leave(why);
                 }
             }
@@ -87,9 +90,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
             let step = self.step(ends, memory, group, &standing, known);
             let step = step.and_then(|step| self.limit(ends, &standing, known, step)).await;
-            (standing, step)
+            let queue = || TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
+            // Nobody consumes a removed queue.
+            if step.is_err() && is_removed(&queue()).await { None } else { Some((standing, step)) }
         });
-        let mut steps = steps.buffer_unordered(CONCURRENCY);
+        let mut steps = steps.buffer_unordered(CONCURRENCY).filter_map(std::future::ready);
         while let Some((standing, step)) = steps.next().await {
             let TopicQueue { topic, queue } = &standing.place;
             let (offset, why) = match step {
@@ -128,9 +133,13 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 deleted.extend(places.take_while(|place| place.group == *group).filter(has_stayed));
             }
         } else if link.is_closed(target) && link.copies_both_ways() && comparison.missing.is_empty() {
+            // A new queue has no offset either. One that has lost them is filled again.
+            let is_refilled = |(id, next): &(PartitionId, i64)| {
+                *next > 0 && self.view.partitions.get(id).is_some_and(|partition| partition.overlap().is_some())
+            };
             let absent = comparison.groups.iter().filter(|(_, look)| {
                 let mut unplaced = look.standings.iter().filter(|at| at.found.is_none() && !at.consumed.is_empty());
-                unplaced.any(|at| !look.is_present || at.consumed.iter().any(|(_, offset)| *offset > 0))
+                unplaced.any(|at| !look.is_present || at.wanted > 0 && at.consumed.iter().any(is_refilled))
             });
             for place in absent.map(|(place, _)| place).filter(has_stayed).take(CONCURRENCY) {
                 deleted.extend((ends.is_consumed_at_target(&place.group).await == Ok(false)).then_some(place));
@@ -241,21 +250,44 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 }
             };
             if !is_intact {
-                let why = format!("{} has lost messages of {}", self.way.1, standing.place.topic);
-                return Err(RequestError::new(ErrorCode::TargetLost, why));
+                return Err(self.loss_in(standing));
             }
         }
         Ok(())
     }
 
+    /// A queue without copies can have grown to its old length. Only the partitions that read it know its messages.
+    async fn expect_originals(&self, ends: &Ends, standing: &TargetOffsets) -> Result<(), RequestError> {
+        let queue = SourceQueue::new(ends.target.clone(), standing.place.queue());
+        for reader in self.readers(standing) {
+            if let Some(checkpoint) = reader.checkpoint.as_ref().filter(|_| !reader.queue.phase.is_over())
+                && check_source(&queue, checkpoint).await?.is_some()
+            {
+                return Err(self.loss_in(standing));
+            }
+        }
+        Ok(())
+    }
+
+    fn loss_in(&self, standing: &TargetOffsets) -> RequestError {
+        let why = format!("{} has lost messages of {}", self.way.1, standing.place.topic);
+        RequestError::new(ErrorCode::TargetLost, why)
+    }
+
+    /// Partitions of the way back that read a queue of the target.
+    fn readers(&self, standing: &TargetOffsets) -> Vec<&Partition> {
+        let topic = Endpoint { instance: self.way.1.clone(), topic: standing.place.topic.clone() };
+        let streams = self.view.streams_reading(&topic).into_iter();
+        let own = streams.filter(|stream| stream.is_of_link(&self.link.spec.name));
+        let partitions = own.flat_map(|stream| self.view.partitions_of(stream.id));
+        let readers = partitions.filter(|(id, partition)| partition.source(id).queue_id() == standing.place.queue);
+        readers.map(|(_, partition)| partition).collect()
+    }
+
     /// True if the target has just lost the messages of this queue, so that its offsets have gone back with them.
     fn has_begun_again(&self, standing: &TargetOffsets) -> bool {
-        let topic = Endpoint { instance: self.way.1.clone(), topic: standing.place.topic.clone() };
         let since = clock::now().0.saturating_sub(NOTICED_WITHIN);
-        let partitions =
-            self.view.streams_reading(&topic).into_iter().flat_map(|stream| self.view.partitions_of(stream.id));
-        let readers = partitions.filter(|(id, partition)| partition.source(id).queue_id() == standing.place.queue);
-        let mut decisions = readers.filter_map(|(_, partition)| partition.resolved.last());
+        let mut decisions = self.readers(standing).into_iter().filter_map(|partition| partition.resolved.last());
         decisions.any(|last| {
             since <= last.at.0 && matches!(last.fault, Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. })
         })
