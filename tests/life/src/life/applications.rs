@@ -33,6 +33,8 @@ pub(super) struct Consumer {
     /// Number of their queues when it last read them.
     queues: usize,
     reset_at: Option<Instant>,
+    /// True from a loss of its offsets until it has got a message at a primary.
+    has_lost_offsets: bool,
 }
 
 /// A group that finds no offset after a move begins at the end of the queue, as Apache's consumers do by default.
@@ -107,8 +109,12 @@ impl Life {
         let Some(home) = self.home(group).filter(|home| self.is_whole(*home)) else { return false };
         self.connect(&mut self.new_wire(), group, home).await;
         self.consumer(group).reset_at = Some(Instant::now());
-        // At a standby where the group has never got a message, this looks like a broker that has lost its offsets.
-        let is_noticed = [self.account(group).seen_at, self.primary_for(group)].contains(&home);
+        // At a standby that has no trace of the group's consumers, this looks like a broker that has lost its offsets.
+        let is_noticed = home == self.primary_for(group)
+            || home == self.account(group).seen_at && !self.consumers[group].has_lost_offsets;
+        // A known gap: a link that has just changed instances has no record of the offsets before the reset.
+        let is_noticed =
+            is_noticed && !(self.consumers[group].is_new_here && self.links.of_topic(topics_of(group)[0]).count() > 1);
         for queue in self.queues(home, topics_of(group)).await {
             let (records, end) = self.admin.read(&queue, 0, usize::MAX).await;
             let start = records.first().filter(|_| !is_to_end).map_or(end, |first| first.queue_offset);
@@ -199,7 +205,7 @@ impl Life {
             self.consumer(group).is_new_here = false;
             // A known gap: a group whose first message here comes from a standby looks like a trial consumer.
             if home == self.primary_for(group) {
-                self.account(group).seen_at = home;
+                (self.account(group).seen_at, self.consumer(group).has_lost_offsets) = (home, false);
             }
         }
         self.account(group).again.retain(|id| !got.contains(id));
@@ -237,8 +243,9 @@ impl Life {
 
     /// After the groups of an instance have lost their offsets in these topics.
     pub(super) fn forget_offsets(&mut self, at: usize, topics: &[&str]) {
-        for (_, consumer) in self.consumers.iter_mut().filter(|(group, _)| self.ledger.groups[*group].home == at) {
+        for (group, consumer) in self.consumers.iter_mut().filter(|(group, _)| self.ledger.groups[*group].home == at) {
             consumer.begun.retain(|topic| !topics.contains(topic));
+            consumer.has_lost_offsets |= topics_of(group).iter().any(|topic| topics.contains(topic));
         }
     }
 

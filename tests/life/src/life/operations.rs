@@ -26,7 +26,7 @@ impl Life {
             _ => return self.follow_group(&self.links.pick(link).name, group).await,
         };
         let Some(link) = link else { return false };
-        self.may_miss_topics |= act == Act::Abort && link.is_undecided();
+        self.may_miss_topics |= act == Act::Abort && link.view["operation"]["kind"] == "failover";
         let is_done = self.api.call("POST", &format!("links/{}{suffix}", link.name), &body).await.is_ok();
         self.read_links().await;
         is_done
