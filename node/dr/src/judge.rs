@@ -81,8 +81,9 @@ fn skips<'a>(facts: &'a Facts<'_>) -> Option<&'a SkipsByGroup> {
 fn loss(facts: &Facts<'_>) -> Loss {
     let uncounted = facts.instances.primary.known().map_or(0, Primary::uncounted);
     let groups = facts.instances.groups.known().filter(|groups| groups.list.missing.is_empty());
-    // Offsets are translated by checkpoints, which say nothing about a standby that has lost messages.
-    let has_lost = facts.instances.lost_at_standby.known().is_some_and(|topics| !topics.is_empty());
+    // Offsets are translated by checkpoints, which say nothing about an instance that has lost messages.
+    let losses = [&facts.instances.lost_at_standby, &facts.instances.lost_at_primary];
+    let has_lost = losses.iter().any(|lost| lost.known().is_some_and(|topics| !topics.is_empty()));
     let is_counted = !has_lost && groups.is_some_and(|groups| groups.untranslated.is_none());
     Loss {
         skipped: skips(facts).filter(|_| is_counted).map(|skips| skips.values().map(Skips::total).sum()),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use causeway_core::format::approximate;
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::partition::{MAXIMUM_RESOLVED_FAULTS, Partition};
 use causeway_core::rate_limit::RateLimit;
@@ -10,6 +11,7 @@ use causeway_core::run_state::RunState;
 use causeway_core::site::Obstacle;
 use causeway_core::stream::DesiredState;
 use causeway_core::verified::DifferenceKind;
+use causeway_replication::gauge::PartitionFigures;
 use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey};
 
 use super::{Finding, Streams, any};
@@ -113,8 +115,22 @@ fn streams(facts: &Facts<'_>) -> Vec<Option<Finding>> {
         some(facts.outgoing().filter(|stream| may_have_left_out(stream))).map(Finding::SkipsUncounted),
         has_unknown_lag.then_some(Finding::LagUnknown),
         obstacle,
+        some(facts.node.streams.iter().filter(|stream| is_stuck_way_back(link, stream)))
+            .map(Finding::WayBackInterrupted),
         without_way_back.find(|end| end.instance == link.primary).map(|end| Finding::WayBackMissing(end.topic)),
     ]
+}
+
+/// True if a stream from the standby has messages to read, and cannot go on.
+fn is_stuck_way_back(link: &Link, stream: &StreamSurvey<'_>) -> bool {
+    let is_stuck = |part: &PartitionSurvey<'_>| {
+        matches!(part.condition.state, RunState::Blocked | RunState::Faulted)
+            && part.figures.as_ref().and_then(PartitionFigures::lag_messages) > Some(0)
+    };
+    stream.committed.spec.target.instance == link.primary
+        && link.spec.selects_stream(stream.committed)
+        && matches!(progress(stream), Progress::Interrupted | Progress::Stopped)
+        && stream.current().any(is_stuck)
 }
 
 /// True if a stream may have passed messages without a copy, and without a record of their offsets.

@@ -122,6 +122,7 @@ table! {
         [warn    warn    -       -       refuse] PrimaryUnknown(RequestError)
         [-       -       -       refuse  -     ] LagUnknown
         [warn    refuse  warn    warn    -     ] WayBackStopped(Obstacle)
+        [warn    warn    -       -       -     ] WayBackInterrupted(Streams)
         [-       warn    -       -       -     ] WayBackMissing(String)
     }
     Topics {
@@ -262,7 +263,10 @@ impl Kind {
         let is_unanswered = matches!(
             symptom,
             TopicsInterrupted | TopicsBehind | TopicsUnknown | SettingsUnknown | UsersUnknown | SkipsUnknown
-        ) || matches!(symptom, GroupsNotSynced | ClientsUnknown | DelayedUnknown | CopiesUnknown);
+        ) || matches!(
+            symptom,
+            GroupsNotSynced | ClientsUnknown | DelayedUnknown | CopiesUnknown | WayBackInterrupted
+        );
         match self {
             PrimaryAway | PrimaryBrokersAway => {
                 is_unanswered || matches!(symptom, PrimaryUnknown | TransactionsUnknown)

@@ -309,6 +309,14 @@ fn skips_need_their_sum_to_be_accepted_and_force_does_not_help() {
 }
 
 #[test]
+fn skipped_messages_are_unknown_if_the_primary_has_lost_messages() {
+    let view = state();
+    let mut facts = sound(&view);
+    facts.instances.lost_at_primary = Known(vec!["orders".to_owned()]);
+    assert_eq!([sound(&view), facts].map(|facts| judge(facts).loss.skipped), [Some(0), None]);
+}
+
+#[test]
 fn a_lost_primary_is_one_finding_and_no_check_that_needs_it_passes() {
     let view = state();
     let mut facts = sound(&view);

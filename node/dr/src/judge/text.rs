@@ -58,6 +58,9 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         PrimaryUnknown(failure) => format!("whether {from} has further messages is not known: {failure}"),
         LagUnknown => "how much would be lost is not known".to_owned(),
         WayBackStopped(obstacle) | Undecided(obstacle) => obstacle.to_string(),
+        WayBackInterrupted(streams) => {
+            streams.explain(format!("messages of {to} do not reach {from}: {}", streams.named()))
+        }
         WayBackMissing(topic) => format!("topic {topic} of {from} has no stream back yet"),
 
         TopicsUnknown(failure) => format!("new topics are not found now: {failure}"),
@@ -194,7 +197,10 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
                 named(nodes)
             )
         }
-        Moving => "a switchover or failover of the link has not ended".to_owned(),
+        Moving => {
+            let waits_for = facts.link.operation.as_ref().and_then(|operation| operation.waits_for.clone());
+            listed(["a switchover or failover of the link has not ended".to_owned()].into_iter().chain(waits_for))
+        }
         NotRehearsed(None) => "the link has never been switched".to_owned(),
         NotRehearsed(Some(days)) => format!("the last move was {days} days ago"),
         RpoMissed(goal) => goal.sentence("RPO"),
@@ -261,6 +267,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             let show = format!("causeway stream show {}", streams.names.first()?);
             listed([show].into_iter().chain(leave_out(facts)))
         }
+        WayBackInterrupted(streams) => format!("causeway stream show {}", streams.names.first()?),
         QueuesEnded(_) => {
             format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
         }
