@@ -3,7 +3,7 @@
 mod broker;
 mod credentials;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -144,6 +144,8 @@ extensions! {
         702 => was_unlinked: bool,
         /// The instance that has taken its place in links.
         703 => replaced_by: Option<Name>,
+        /// Brokers that deleted links have used. The next link waits for them, to find their copies.
+        801 => unlinked_brokers: BTreeSet<String>,
     }
 }
 

@@ -138,17 +138,17 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
     /// Replaces the streams that copy delayed messages to a retired broker. No opposite stream reads their topics.
     async fn retarget_delayed(&self) {
         let (view, link, at) = (self.view, self.link, self.link.standby());
-        let delayed = |from| view.streams_from(&link.spec.name, from).filter(|stream| stream.keeps_delayed());
-        if delayed(&link.primary).next().is_none() || link.is_moving() {
+        let delayed = || view.streams_from(&link.spec.name, &link.primary).filter(|stream| stream.keeps_delayed());
+        if delayed().next().is_none() || link.is_moving() {
             return;
         }
-        let read = delayed(at).flat_map(|stream| view.partitions_of(stream.id));
+        let read = view.streams_from(&link.spec.name, at).flat_map(|stream| view.partitions_of(stream.id));
         let retired = read.filter(|(_, partition)| matches!(partition.queue.phase, QueuePhase::Retired(_)));
         let retired = &BTreeSet::from_iter(retired.map(|(id, partition)| partition.source_broker(id)))
             - &view.brokers_of_link(link, at);
         let is_stranded =
             |stream: &&Stream| open_partitions(view, stream).any(|(_, part)| retired.contains(&*part.target.broker));
-        let streams = Vec::from_iter(delayed(&link.primary).filter(is_stranded).map(|stream| stream.id));
+        let streams = Vec::from_iter(delayed().filter(is_stranded).map(|stream| stream.id));
         if !streams.is_empty() {
             let loss = RecoveryCommand::NoteLoss { instance: at.clone(), streams };
             let is_committed = self.proposer.propose(Command::Recovery(loss)).await.is_ok();
@@ -323,7 +323,8 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
                 let is_used = if **at == gone.instance || self.is_two_way() {
                     has(tables, &end.topic)
                 } else {
-                    **at == link.primary
+                    // A failover does not wait for this look.
+                    (**at == link.primary || link.extensions.lost_at > Some(gone.at))
                         && is_open(tables, &end.topic)
                         && (gone.is_copy_closed || self.has_messages_since(&end, gone.at).await.unwrap_or(false))
                 };

@@ -96,6 +96,8 @@ impl State {
         let (mut link, topic) = (self.without_deleted(deleted)?, deleted.1.to_owned());
         let (standby, other) = (link.standby().clone(), link.other_instance(at).clone());
         link.extensions.pending.insert(topic.clone(), ());
+        let with_copies = self.brokers_of_link(&link, &other).into_iter().map(str::to_owned).collect();
+        link.extensions.brokers.insert(other.clone(), with_copies);
         let since_failover = link.extensions.lost_at.map(|at| deleted.2.0.saturating_sub(at.0));
         if link.has_drained() || !since_failover.is_some_and(|time| (0..NOTICED_WITHIN).contains(&time)) {
             link.extensions.given_up.insert(topic, (other, entry.at));
@@ -184,7 +186,13 @@ impl State {
         let at = &stream.spec.target.instance;
         if link.is_closed(at) {
             let (name, retired) = (link.spec.name.clone(), self.retired_targets(&stream));
-            self.note_loss(at, &[id], entry);
+            let mut gone = BTreeSet::from_iter(retired.iter().map(|queue| &queue.broker));
+            gone.retain(|broker| self.has_retired(link, at, broker));
+            // Also streams whose way back has not read that broker. After the reset, nothing shows that it is retired.
+            let streams = self.selected_streams_from(link, &link.primary).map(|other| other.id).filter(|other| {
+                *other == id || self.partitions_of(*other).any(|(_, partition)| gone.contains(&partition.target.broker))
+            });
+            self.note_loss(at, &Vec::from_iter(streams), entry);
             if let Some(awaited) = self.links.get_mut(&name)?.extensions.brokers.get_mut(at) {
                 awaited.retain(|broker| retired.iter().all(|queue| queue.broker != *broker));
             }

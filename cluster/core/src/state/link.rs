@@ -72,7 +72,11 @@ impl State {
         if self.links.len() >= MAXIMUM_LINKS {
             return Err(Refusal::LimitReached { what: Limit::Links, maximum: MAXIMUM_LINKS });
         }
-        let link = self.new_link(LinkId(entry.index), spec, entry.first_version(), entry.at);
+        let mut link = self.new_link(LinkId(entry.index), spec, entry.first_version(), entry.at);
+        if let Some(target) = self.instances.get_mut(&spec.target).filter(|_| link.extensions.compares_topics) {
+            let awaited = std::mem::take(&mut target.extensions.unlinked_brokers);
+            link.extensions.brokers.extend((!awaited.is_empty()).then(|| (spec.target.clone(), awaited)));
+        }
         self.links.insert(spec.name.clone(), link.clone());
         self.prefer_configured(&link, entry);
         Ok(Outcome::Changed(link.version))
@@ -162,7 +166,12 @@ impl State {
         }
         let link = self.links.remove(name).filter(|_| self.links_cooperate());
         for end in link.iter().flat_map(Link::ends) {
-            self.instances.entry(end.clone()).and_modify(|instance| instance.extensions.was_unlinked = true);
+            let used = link.iter().filter(|_| entry.has_deadlines()).flat_map(|link| self.brokers_of_link(link, end));
+            let used = Vec::from_iter(used.map(str::to_owned));
+            self.instances.entry(end.clone()).and_modify(|instance| {
+                instance.extensions.was_unlinked = true;
+                instance.extensions.unlinked_brokers.extend(used);
+            });
         }
         let members: Vec<Name> = self.streams_of_link(name).map(|stream| stream.spec.name.clone()).collect();
         for stream in members {

@@ -235,6 +235,9 @@ impl State {
                 self.compare_onward(id.stream, entry.at);
             }
             self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
+        } else if entry.has_deadlines() && link.is_moving() {
+            // New copies would hide the loss from the refill that follows the move.
+            self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
         }
     }
 
@@ -323,7 +326,7 @@ impl State {
     }
 }
 
-/// A rewind does not bring back the messages that a comparison had found at a primary, so an operator has to decide.
+/// A rewind does not bring back the messages that a comparison had found at the target.
 fn stop_if_twins_lost(partition: &mut Partition, since: Timestamp) -> Option<()> {
     let below = partition.overlap()?.copies_from;
     if partition.checkpoint.as_ref()?.target_next < below {

@@ -41,8 +41,9 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
         stream.spec.target.instance == *at && view.link_of_stream(stream).is_some_and(|link| !link.may_fill(at));
     open_partitions(view, stream).filter_map(move |(id, partition)| {
         let (checkpoint, is_lost) = (partition.checkpoint.as_ref(), shows_loss(view, stream, partition, at));
-        // A comparison needs all queues, also empty ones.
-        if checkpoint.is_none() && stream.comparing_since().is_none() {
+        // A comparison needs all queues, also empty ones. So does a topic for delayed messages, which has no way back.
+        let is_delay_target = stream.keeps_delayed() && stream.spec.target.instance == *at;
+        if checkpoint.is_none() && stream.comparing_since().is_none() && !is_delay_target {
             return None;
         }
         let (topic, queue, end, fingerprint) = if stream.spec.source.instance == *at {

@@ -107,6 +107,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             settings: Arc::clone(&job.settings),
             condition: Arc::clone(&condition),
             seed,
+            compared_end: job.partition.overlap().map_or(0, |overlap| overlap.compared.end),
             waiting: job.retries.at(job.source_identity),
         };
         let charge = Charge::new(Arc::clone(&job.budget), Arc::clone(&job.gauge));

@@ -62,7 +62,8 @@ impl<S: Source> Cursor<S> {
         }
         let boundary = position.stored_at.map(|time| Boundary { offset, witness: Witness::StoredAt(time.0) });
         let (condition, seed) = (Arc::new(Condition::new(gauge)), position.next.unsigned_abs());
-        let reading = Arc::new(Reading { source, settings, condition, seed, waiting: retries.at(instance) });
+        let reading =
+            Arc::new(Reading { compared_end: 0, source, settings, condition, seed, waiting: retries.at(instance) });
         Ok(Self { reading, place: ReadPosition::new(position.next, boundary, None), position })
     }
 

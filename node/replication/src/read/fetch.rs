@@ -40,6 +40,8 @@ pub(crate) struct Reading<S> {
     pub(crate) condition: Arc<Condition>,
     /// Seed for the jitter of waits.
     pub(crate) seed: u64,
+    /// End of the queue when a link compared it. If it is shorter now, the result would apply to other messages.
+    pub(crate) compared_end: i64,
     pub(crate) waiting: Waiting,
 }
 
@@ -252,12 +254,15 @@ async fn attempt<S: Source>(reading: &Reading<S>, place: &mut ReadPosition) -> R
         return Ok(found(records, *place, bounds));
     };
     place.heard(&read)?;
+    let Bounds { minimum, maximum } = read.bounds;
+    if !read.from_slave && (place.next..reading.compared_end).contains(&maximum.max(minimum)) {
+        return Err(Setback::Suspect(Fault::SourceRolledBack { copied: reading.compared_end, maximum }));
+    }
     if let Some(left_out) = read.left_out.filter(|left_out| left_out.first == place.next) {
         let mut place = *place;
         place.passed(left_out.last.offset, Boundary::behind(&left_out.last));
         return Ok(Fetched { left_out: Some(left_out), ..found(Vec::new(), place, read.bounds) });
     }
-    let Bounds { minimum, maximum } = read.bounds;
     let (sound, flaw) = validate(&read.records, place.next);
     if sound > 0 {
         let mut records = read.records;

@@ -83,7 +83,14 @@ impl Broker {
         let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
         let condition = Arc::new(Condition::new(gauge));
         let settings = Arc::new(ReplicateSettings::default());
-        let reading = Arc::new(Reading { source: self, settings, condition, seed: 7, waiting: Default::default() });
+        let reading = Arc::new(Reading {
+            source: self,
+            settings,
+            condition,
+            seed: 7,
+            compared_end: 0,
+            waiting: Default::default(),
+        });
         let fetched = timeout(Duration::from_secs(3_600), fetch(reading, place)).await;
         fetched.expect("it ends").expect_err("nothing there may be copied")
     }
@@ -259,6 +266,7 @@ async fn a_master_that_vouches_for_the_boundary_does_not_vouch_for_a_slave() {
         settings: Arc::new(ReplicateSettings::default()),
         condition: Arc::new(Condition::new(Arc::clone(&gauge))),
         seed: 7,
+        compared_end: 0,
         waiting: Default::default(),
     };
     let fetched = fetch(Arc::new(reading), ReadPosition::new(10, boundary, None)).await;
@@ -278,6 +286,7 @@ async fn goes_on<S: Source>(source: S, boundary: &Record, trusted: bool) -> Resu
         settings: Arc::new(ReplicateSettings::default()),
         condition,
         seed: 7,
+        compared_end: 0,
         waiting: Default::default(),
     };
     let answered = trusted.then_some((false, 0));
@@ -444,8 +453,14 @@ async fn answers_that_break_the_connection_are_passed_in_smaller_ones() {
         let mut fetched = goes_on(source.clone(), &boundary, true).await.unwrap();
         let gauge = Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)));
         let condition = Arc::new(Condition::new(gauge));
-        let reading =
-            Arc::new(Reading { source, settings: Arc::default(), condition, seed: 7, waiting: Default::default() });
+        let reading = Arc::new(Reading {
+            source,
+            settings: Arc::default(),
+            condition,
+            seed: 7,
+            compared_end: 0,
+            waiting: Default::default(),
+        });
         let mut read = std::mem::take(&mut fetched.records);
         while fetched.place.next < 100 {
             fetched = fetch(Arc::clone(&reading), fetched.place).await.unwrap();
@@ -453,4 +468,18 @@ async fn answers_that_break_the_connection_are_passed_in_smaller_ones() {
         }
         assert_eq!(read, queue.records()[10..], "{longest}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_that_is_shorter_than_at_its_comparison_is_a_fault() {
+    let read = async |compared_end| {
+        let source = MemoryQueue::default();
+        source.append_all((0..3).map(message));
+        let condition = Arc::new(Condition::new(Arc::new(PartitionGauge::new(Epoch(1), Timestamp(0)))));
+        let (settings, waiting) = Default::default();
+        let reading = Reading { source, settings, condition, seed: 7, compared_end, waiting };
+        fetch(Arc::new(reading), ReadPosition::new(0, None, None)).await
+    };
+    assert_eq!(read(3).await.unwrap().records.len(), 3);
+    assert!(matches!(read(4).await, Err(PartitionExit::Fault(Fault::SourceRolledBack { copied: 4, maximum: 3 }))));
 }

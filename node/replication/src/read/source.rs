@@ -318,6 +318,7 @@ mod tests {
             settings: Arc::new(ReplicateSettings::default()),
             condition: Arc::new(Condition::new(Arc::clone(&gauge))),
             seed: 7,
+            compared_end: 0,
             waiting: Default::default(),
         };
         let mut reader = Reader::new(Arc::new(reading), gauge, charge, None);

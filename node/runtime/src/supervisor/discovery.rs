@@ -258,6 +258,13 @@ fn awaited_brokers(view: &State, stream: &Stream) -> BTreeSet<String> {
     link.and_then(|link| link.extensions.brokers.get(&stream.spec.source.instance)).cloned().unwrap_or_default()
 }
 
+/// True if a missing target topic is a loss. To create it again at a primary would hide that its store is new.
+fn has_used_target(view: &State, stream: &Stream) -> bool {
+    let is_way_back = view.link_of_stream(stream).is_some_and(|link| link.is_closed(&stream.spec.source.instance));
+    view.partitions_of(stream.id).any(|(_, partition)| partition.checkpoint.is_some())
+        || is_way_back && view.opposite_of(stream).is_some_and(|there| view.partitions_of(there.id).next().is_some())
+}
+
 /// `route` is that of the source topic, with the client that read it. `recognised` is the result for the target. The
 /// state of the source queues does not depend on it.
 async fn find<P: Proposer>(
@@ -300,7 +307,7 @@ async fn find<P: Proposer>(
         let like_source = PriorityTarget { queues: &queues, topic: &source_topic };
         map_priorities(&stream.spec, &known, &queues, target_client.is_some().then_some(like_source))?;
     }
-    let copied = view.partitions_of(stream.id).any(|(_, partition)| partition.checkpoint.is_some());
+    let copied = has_used_target(view, stream);
     let like = (source_client, source, queues_wanted(stream.spec.mapping, queues.len()));
     let of_link = view.link_of_stream(stream);
     let role = match of_link {
