@@ -16,6 +16,10 @@ const MANIFEST: &str = include_str!("../../../Cargo.toml");
 /// Other files that the build depends on.
 const OTHERS: [&str; 4] = ["Cargo.lock", "Cargo.toml", "rust-toolchain.toml", "docs/errors"];
 
+/// Prefixes of variables that cargo and `.ci/timed` give to a test. Build scripts watch them, so cargo would compile
+/// most libraries again, and once more in the next build without them.
+const SET_FOR_TESTS: [&str; 4] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR", "RUSTC_BOOTSTRAP"];
+
 /// Builds the product in the profile and target folder of the running test, unless its binary is up to date: `cargo
 /// test` does not build binaries of other packages. Does nothing where `CAUSEWAY_BINARY` names one.
 ///
@@ -56,6 +60,11 @@ fn build(name: &str) {
     let mut command = Command::new(cargo);
     command.arg("build").args(scope).args(["--bin", name, "--locked", "--quiet", "--profile", profile]);
     command.arg("--target-dir").arg(target).current_dir(root);
+    for (name, _) in std::env::vars_os() {
+        if SET_FOR_TESTS.iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes())) {
+            command.env_remove(name);
+        }
+    }
     let output = command.output().unwrap_or_else(|error| panic!("cannot start cargo: {error}"));
     assert!(output.status.success(), "the product does not build:\n{}", String::from_utf8_lossy(&output.stderr));
     assert!(binary.is_file(), "cargo built no {}", binary.display());
