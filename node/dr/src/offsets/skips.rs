@@ -6,6 +6,7 @@ use std::ops::Range;
 use causeway_core::fault::{Fault, Resolution};
 use causeway_core::ids::Incarnation;
 use causeway_core::link::{GroupTopic, Link};
+use causeway_core::overlap::Span;
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
@@ -252,12 +253,27 @@ fn never_copied(partition: &Partition, is_way_back: bool) -> Vec<(Range<i64>, Ca
     let began = partition.activations.first().filter(|_| is_restarted || !is_way_back).map_or(0, |first| first.from);
     let before = match partition.start {
         StartPosition::Earliest => None,
-        StartPosition::Latest => Some((0..began, Cause::LeftOut)),
-        StartPosition::Offset(offset) => Some((0..began.min(offset), Cause::LeftOut)),
-        StartPosition::Timestamp(time) => Some((0..began, Cause::Before(time))),
+        StartPosition::Latest => Some((began, Cause::LeftOut)),
+        StartPosition::Offset(offset) => Some((began.min(offset), Cause::LeftOut)),
+        StartPosition::Timestamp(time) => Some((began, Cause::Before(time))),
     };
     let single = left_out(partition).into_iter().map(|offset| (offset..offset.saturating_add(1), Cause::LeftOut));
-    before.into_iter().chain(single).collect()
+    // A queue that is restarted after a loss has copies from before, which a comparison finds.
+    let twins = partition.overlap().into_iter().flat_map(|overlap| &overlap.spans).filter(|span| span.is_in_order);
+    let before = before.map(|(end, cause)| outside(twins, end).into_iter().map(move |gap| (gap, cause)));
+    before.into_iter().flatten().chain(single).collect()
+}
+
+/// The source offsets before `end` that are in none of the spans.
+pub(super) fn outside<'a>(spans: impl IntoIterator<Item = &'a Span>, end: i64) -> Vec<Range<i64>> {
+    let sorted = BTreeSet::from_iter(spans.into_iter().map(|span| (span.source.start, span.source.end)));
+    let (mut gaps, mut next) = (Vec::new(), 0);
+    for (first, behind) in sorted.into_iter().chain([(end, end)]) {
+        gaps.push(next..first.min(end));
+        next = next.max(behind);
+    }
+    gaps.retain(|gap| !gap.is_empty());
+    gaps
 }
 
 /// Offsets of messages that are parked, or that an operator skipped because they could not be copied.
@@ -283,6 +299,15 @@ mod tests {
     use causeway_test_support::two_streams::partition_at;
 
     use super::*;
+
+    #[test]
+    fn gaps_lie_between_spans_in_any_order() {
+        let span = |source| Span { source, queue: partition_at(0).target, target: 0..0, is_in_order: true };
+        let spans = [20..30, 2..8, 3..5, 8..10].map(span);
+        assert_eq!(outside(&spans, 35), [0..2, 10..20, 30..35]);
+        assert_eq!(outside(&spans, 15), [0..2, 10..15]);
+        assert_eq!(outside(&spans, 0), []);
+    }
 
     #[test]
     fn a_late_start_and_skipped_messages_have_no_copies() {

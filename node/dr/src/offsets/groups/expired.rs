@@ -25,6 +25,7 @@ use futures::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Comparison, Ends, GroupLook, Offsets, TopicQueue};
+use crate::offsets::skips::outside;
 use crate::offsets::translator::{OffsetTranslator, is_removed};
 use crate::offsets::way_back::has_new_target;
 
@@ -226,6 +227,10 @@ impl Subject<'_> {
                 if minimum > 0 || self.stream.spec.rules.select_everything() {
                     ranges.extend(expired_twins(partition, queue, minimum));
                 }
+            }
+            if self.is_at_standby && !overlap.is_inherited() && self.stream.spec.rules.select_everything() {
+                // The primary has lost these, and the stream had passed them before the comparison.
+                ranges.extend(outside(&overlap.spans, overlap.compared.start));
             }
             start = Some(partition.start).filter(|_| overlap.compared.start > 0 && !self.is_at_standby);
         }

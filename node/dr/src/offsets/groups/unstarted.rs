@@ -1,5 +1,6 @@
 //! Finds queues that a group has not begun at the primary, although somebody has consumed their copies in its name.
 
+use causeway_core::link::GroupTopic;
 use causeway_core::partition::Partition;
 use causeway_replication::overlap::open_partitions;
 
@@ -13,10 +14,17 @@ pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, tar
     for stream in view.selected_streams_from(link, from).filter(|_| link.is_closed(to)) {
         let readers = target.readers(&stream.spec.target.topic).filter_map(|full| ends.target_names.own(full));
         let readers = Vec::from_iter(readers.map(|group| ends.source_names.full(&group)));
+        // A group can lose all its offsets with a topic.
+        let is_known = |full: &str| {
+            ends.source_names.own(full).zip(stream.link.as_ref()).is_some_and(|(group, member)| {
+                link.homes.get(&GroupTopic { group, topic: member.topic.clone() }) == Some(from)
+            })
+        };
         for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| has_messages(partition)) {
             let here = TopicQueue { topic: stream.spec.source.topic.clone(), queue: partition.source(id).queue_id() };
             let there = TopicQueue { topic: stream.spec.target.topic.clone(), queue: partition.target.clone() };
-            let is_unstarted = |full: &&String| source.groups.get(*full).is_some_and(|at| !at.contains_key(&here));
+            let is_unstarted =
+                |full: &&String| source.groups.get(*full).map_or_else(|| is_known(full), |at| !at.contains_key(&here));
             let at_target = |full: &str| {
                 let group = ends.source_names.own(full).filter(|group| scope.selects(group))?;
                 let found = *target.groups.get(&ends.target_names.full(&group))?.get(&there)?;
