@@ -9,13 +9,17 @@ use crate::act::{Act, name_of};
 use crate::history::History;
 use crate::outcome::{Checker, Outcome, Violation};
 
-/// Seconds after which a history counts as hanging, in the simulated and in the real world.
-const TIMEOUTS: [&str; 2] = ["300", "3600"];
+/// Seconds after which a history counts as hanging.
+const TIMEOUT: &str = "3600";
+
+/// Ends an endless simulation sooner. It counts processor time, because other programs can hold a search up.
+const PROCESSOR_LIMIT: [&str; 2] = ["prlimit", "--cpu=300"];
 
 pub(crate) fn attempt(history: &History, place: Where) -> Outcome {
     let mut command = Command::new("timeout");
+    command.arg(TIMEOUT).args(PROCESSOR_LIMIT.iter().filter(|_| !place.real));
     // Not by its path, which a build can replace meanwhile.
-    command.args([TIMEOUTS[usize::from(place.real)], &format!("/proc/{}/exe", std::process::id())]);
+    command.arg(format!("/proc/{}/exe", std::process::id()));
     command.args(["replay", "/dev/stdin", "--json", "--log=off"]).args(place.real.then_some("--real"));
     command.args(place.defect.map(|defect| format!("--defect={}", name_of(&defect))));
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
