@@ -284,6 +284,17 @@ fn a_refill_is_refused_while_another_link_moves_its_topics() {
 }
 
 #[test]
+fn a_link_compares_a_topic_that_a_deleted_one_has_copied() {
+    for (version, is_compared) in [(7, false), (CURRENT_VERSION, true)] {
+        let mut replica = Replica::new(version, &["ab"]);
+        assert!(matches!(replica.create(LinkSpec { name: name("second"), ..spec("ab") }), Outcome::Refused(_)));
+        replica.apply(Command::DeleteLink { name: name("ab"), keep_streams: false });
+        assert!(matches!(replica.follow(&replica.link("second"), "orders"), Outcome::StreamCreated(_)));
+        assert_eq!(replica.state.is_comparing(&replica.link("second")), is_compared);
+    }
+}
+
+#[test]
 fn streams_are_kept_only_after_their_comparison() {
     let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
     replica.apply(Command::Recovery(RecoveryCommand::Refill { link: name("ab") }));

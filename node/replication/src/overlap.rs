@@ -121,10 +121,8 @@ pub async fn compare<T: Topics>(
     pair: &[&Stream],
 ) -> Result<Vec<ComparedStream>, RequestError> {
     let mut queues = compared_queues(view, pair);
-    // Earlier streams may have copied into other queues.
-    if let [Stream { spec, .. }] = pair
-        && view.has_deadlines()
-    {
+    // Earlier streams and other links may have copied into further queues.
+    for Stream { spec, .. } in pair.iter().filter(|_| view.has_deadlines()) {
         queues.extend(topics.queues(&spec.target).await?.into_iter().map(|queue| (&spec.target, queue)));
     }
     let is_unread = |topic: &Endpoint, queue: &QueueId| {
@@ -223,7 +221,10 @@ impl Part<'_> {
         });
         if let Some(offset) = topics.needed_from(&self.stream.spec.source, &source) {
             // All groups have consumed the earlier ones, however young they are. Some would get them again.
-            let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before: i64::MAX };
+            // Those from after the refill's start have never been there.
+            let began = link.extensions.reset_at.filter(|_| self.partition.resolved.is_empty());
+            let stored_before = began.map_or(i64::MAX, by_broker);
+            let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before };
             (scan.expired, scan.needed_from) = (born_before.or(has_removed.then_some(i64::MAX)).map(expired), offset);
         }
         let drained_at = link.extensions.moved_at.filter(|_| link.extensions.lost_at.is_none() && !link.undecided);

@@ -6,7 +6,7 @@ use super::{Entry, State, expect_version, later};
 use crate::delayed::is_delay_topic;
 use crate::ids::{LinkId, Timestamp};
 use crate::link::{
-    FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, StreamOptions,
+    Direction, FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, StreamOptions,
     StreamOptionsExtensions,
 };
 use crate::name::Name;
@@ -246,6 +246,7 @@ impl State {
         }
         let may_overlap = is_pending || (link.extensions.compares_topics && !link.copies_both_ways());
         let since = opposite.and_then(Stream::comparing_since).or(link.extensions.reset_at.filter(|_| may_overlap));
+        let since = since.or((opposite.is_none() && self.may_have_old_copies(&link)).then_some(entry.at));
         let (since, mut spec) = (since.filter(|_| !is_delay_topic(&found.topic)), link.stream(name, found));
         if since.is_some() {
             let from = &found.source.instance;
@@ -263,6 +264,15 @@ impl State {
             self.links.entry(link.spec.name).and_modify(|link| _ = link.extensions.pending.remove(&found.topic));
         }
         Ok(created)
+    }
+
+    /// True if a deleted link may have copied a topic that is new to this one. A move must not wait for a comparison.
+    fn may_have_old_copies(&self, link: &Link) -> bool {
+        let was_unlinked = |at: &Name| self.instances.get(at).is_some_and(|found| found.extensions.was_unlinked);
+        self.has_deadlines()
+            && link.spec.direction == Direction::OneWay
+            && !(link.is_moving() || link.undecided)
+            && link.copy_directions().into_iter().any(|(_, to)| was_unlinked(to))
     }
 }
 

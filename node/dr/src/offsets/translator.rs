@@ -8,6 +8,7 @@ use causeway_core::partition::{Partition, PartitionId};
 use causeway_replication::ports::Queue as _;
 use causeway_replication::recover::offset_map::OffsetMap;
 use causeway_replication::rocketmq::TargetQueue;
+use causeway_rocketmq::Route;
 use futures::StreamExt as _;
 
 /// Number of partitions translated concurrently.
@@ -127,6 +128,8 @@ impl Question<'_> {
 
 /// True if the queue's broker has the topic with fewer read queues.
 pub(crate) async fn is_removed(TargetQueue { client, queue }: &TargetQueue) -> bool {
-    let route = client.route(&queue.topic).await;
-    route.is_ok_and(|route| route.broker(&queue.broker).is_some_and(|entry| entry.read_queues <= queue.id))
+    let lacks = |route: &Route| route.broker(&queue.broker).is_some_and(|entry| entry.read_queues <= queue.id);
+    // The cached route may be older than the queue.
+    client.route(&queue.topic).await.is_ok_and(|route| lacks(&route))
+        && client.refresh_route(&queue.topic).await.ok().is_none_or(|route| lacks(&route))
 }
