@@ -17,14 +17,15 @@ use causeway_rocketmq::Client;
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use futures::future::join_all;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::links::liveness::if_gone;
 use crate::links::routes::{Routes, Table, Tables, read_table};
 use crate::links::scope::{topics_at, topics_to_open};
-use crate::links::{CONCURRENCY, client_with_masters};
+use crate::links::{CONCURRENCY, client_with_masters, content};
 use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
+use crate::offsets::leftovers::try_clamp;
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
 const MAXIMUM_CHECKS: usize = 4;
@@ -34,6 +35,9 @@ const BATCH: usize = 2_500;
 
 /// Interval at which a long change shows how far it is.
 const PROGRESS: Duration = Duration::from_secs(3);
+
+/// Time that a failover spends on looking for lost copies.
+const LOSS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// State of an instance after its topics were opened or closed.
 #[derive(Debug)]
@@ -69,6 +73,14 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     pub(super) async fn open_primary(&self, view: &State, link: &Link) -> Result<(), Shortfall> {
         let (at, failed) =
             (&link.primary, |why: String| Shortfall { rest: unusable(link, &why), suits_failover: false });
+        // The link misses copies only while its source answers, and new messages would hide the offsets of lost ones.
+        if link.undecided
+            && link.unopened().is_none()
+            && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up())
+            && let Ok(Ok(lost)) = timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await
+        {
+            try_clamp(&self.instances, link, at, lost.into_iter().collect()).await;
+        }
         let changed = self.set_writable(view, link, at, true).await.map_err(failed)?;
         let lifted = self.lower_fence(link, at, &Vec::from_iter(changed.masters.iter().cloned())).await;
         let is_usable = changed.is_usable && lifted.is_ok();

@@ -13,10 +13,12 @@ use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
 use futures::{StreamExt as _, TryStreamExt as _};
+use tokio::time::Instant;
 
 use super::groups::{Ends, TopicQueue, offsets};
 use super::needs::needs;
 use super::sync::keeps_groups;
+use crate::links::liveness::{REQUEST_TIMEOUT, in_time};
 use crate::links::{CONCURRENCY, client_with_masters};
 
 /// Time in which a loss is noticed, in ms.
@@ -72,6 +74,14 @@ pub(crate) async fn clamp_offsets(
     };
     let clamped = futures::stream::iter(queues).map(|(place, groups)| clamp(place, groups));
     Ok(clamped.buffer_unordered(CONCURRENCY).map(unless_refused).try_collect().await?)
+}
+
+/// Like [`clamp_offsets`], before work that must not depend on it.
+pub(crate) async fn try_clamp(instances: &Arc<ClientPool>, link: &Link, at: &Name, topics: BTreeSet<String>) {
+    let clamped = in_time(Instant::now() + REQUEST_TIMEOUT, Box::pin(clamp_offsets(instances, link, at, &topics)));
+    if let Err(RequestError { why, .. }) = clamped.await {
+        tracing::warn!(link = %link.spec.name, instance = %at, why, "failed to check for offsets from before a loss");
+    }
 }
 
 /// True if a queue has only recent messages, and its broker has deleted older ones.

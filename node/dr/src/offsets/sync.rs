@@ -53,6 +53,7 @@ use crate::offsets::group_creation::{GroupCreation, KnownGroups};
 use crate::offsets::groups::{Compared, look_again};
 use crate::offsets::groups::{Ends, Scope, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::{End, IdleGroups};
+use crate::offsets::leftovers::try_clamp;
 use crate::offsets::policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now};
 use crate::offsets::pops::Pops;
 use crate::offsets::shared_queues::SharedQueues;
@@ -240,6 +241,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let now = self.keeping.proposer.view();
         let Some(link) = self.same_link(&now) else { return Ok(None) };
         let new = first_homes(link, self.way, looks);
+        // Their offsets may be those of a deleted topic with the same name.
+        let at_standby = BTreeSet::from_iter(new.iter().filter(|(_, home)| link.is_closed(home)).map(|(at, _)| at));
+        let topics = at_standby.iter().map(|place| now.topic_at(link, &place.topic, link.standby()).topic);
+        try_clamp(&self.keeping.instances, link, link.standby(), topics.collect()).await;
+        memory.compared.due.add(at_standby.iter().map(|place| place.group.clone()));
         self.settle(new.clone(), false).await?;
         self.settle(self.deleted_at_standby(&ends, &comparison).await, true).await?;
         let mut due: BTreeMap<&str, Due<'_>> = BTreeMap::new();
@@ -250,6 +256,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 Some(home) if home == target => {
                     format!("its consumers move it at {target}, or did: it is left alone there")
                 }
+                Some(_) if at_standby.contains(place) => continue,
                 Some(_) => {
                     let held_back = memory.pops.reported(&ends.source_names.full(&place.group));
                     memory.remarks.held_back.extend(held_back.map(|why| (place.group.clone(), why)));

@@ -35,7 +35,7 @@ use crate::links::board::LinkBoard;
 use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
 use crate::offsets::groups::{Ends, TopicQueue};
-use crate::offsets::leftovers::clamp_offsets;
+use crate::offsets::leftovers::{clamp_offsets, try_clamp};
 use crate::offsets::needs::{Needs, in_queue, needs};
 use crate::offsets::sync::keeps_groups;
 use crate::offsets::translator::is_removed;
@@ -156,6 +156,8 @@ impl<P: Proposer + Sync> Refilling<P> {
             |id: &StreamId| view.stream_by_id(*id).is_some_and(|stream| Some(stream.created_at) < emptied_at);
         if losses.is_of_store || losses.is_partial || losses.streams.keys().any(is_older) {
             losses.refill(&self.proposer, &self.instances, at).await?;
+            // A failover may come before the comparison.
+            try_clamp(&self.instances, link, at, losses.streams.into_values().collect()).await;
         }
         checks.complete.extend(emptied_at.map(|time| (at.clone(), time)));
         Ok(())
