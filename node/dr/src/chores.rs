@@ -277,7 +277,10 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         if let Some(started) = self.new_store(broker).await
             && suspects.iter().any(|stream| stream.created_at < started)
         {
-            let is_original = |(_, partition): (_, &Partition)| partition.source_incarnation == Incarnation::default();
+            let is_original = |(_, partition): (_, &Partition)| {
+                partition.source_incarnation == Incarnation::default()
+                    && partition.overlap().is_none_or(|overlap| overlap.at < started)
+            };
             others.retain(|stream| stream.created_at < started && self.view.partitions_of(stream.id).all(is_original));
         }
         let queues = others.into_iter().flat_map(|stream| expected(self.view, stream, &self.link.primary));

@@ -13,6 +13,7 @@ use causeway_core::name::Name;
 use causeway_core::node::Node;
 use causeway_core::state::State;
 use causeway_replication::clock;
+use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::{StreamSurvey, survey_one};
 use futures::future::join_all;
@@ -82,13 +83,30 @@ impl Liveness {
     }
 
     fn silent(&self, view: &State, link: &Link, at: &Name) -> Fact<Vec<String>> {
-        let used = view.brokers_of_link(link, at).into_iter().map(str::to_owned);
+        let used =
+            (&view.brokers_of_link(link, at) | &undiscovered_brokers(view, link, at)).into_iter().map(str::to_owned);
         match self.0.get(at) {
             Some(Ok(answering)) => Fact::Known(used.filter(|broker| !answering.contains(broker)).collect()),
             Some(Err(failure)) => Fact::Unknown(failure.clone()),
             None => Fact::NotAsked,
         }
     }
+}
+
+/// Brokers at which only other links have found a link's topics. They may have been away ever since it was created, and
+/// a move would leave their topics open.
+fn undiscovered_brokers<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    for stream in view.selected_streams_from(link, at).filter(|_| !link.is_closed(at)) {
+        for other in view.streams_reading(&stream.spec.source) {
+            if view.link_of_stream(other).is_some_and(|of| of.id != link.id && of.spec.selects_stream(other)) {
+                let own = BTreeSet::from_iter(view.partitions_of(stream.id).map(|(id, part)| part.source_broker(id)));
+                let brokers = open_partitions(view, other).map(|(id, part)| part.source_broker(id));
+                found.extend(brokers.filter(|broker| !own.contains(broker)));
+            }
+        }
+    }
+    found
 }
 
 /// Everything that is known about a link.

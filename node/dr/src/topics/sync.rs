@@ -14,7 +14,7 @@ use causeway_core::command::Command;
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, Timestamp};
-use causeway_core::link::{FoundTopic, Link, LinkExtensions};
+use causeway_core::link::{CopyDirection, FoundTopic, Link, LinkExtensions};
 use causeway_core::name::Name;
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::state::State;
@@ -166,9 +166,11 @@ async fn follow<P: Proposer>(
     let back = proposer.view().topics_without_reverse_stream(link);
     give_streams(proposer, link, back, refused, &mut findings).await;
     let own = ways(&link.spec);
+    // A lost primary may have got topics in its last seconds.
+    let has_new_topics = |way: &CopyDirection<'_>| own.contains(way) || *way.0 == link.primary || link.undecided;
     // Delayed messages are copied in both directions as soon as other messages are.
     let mut all = link.copy_directions();
-    all.retain(|way| link.spec.delayed || own.contains(way) || *way.0 == link.primary);
+    all.retain(|way| link.spec.delayed || has_new_topics(way));
     all.sort_by_key(|way| *way.0 != link.primary);
     for way in all {
         let view = proposer.view();
@@ -184,7 +186,7 @@ async fn follow<P: Proposer>(
                 continue;
             }
         };
-        let selected = if own.contains(&way) || *way.0 == link.primary { topics.selected } else { Vec::new() };
+        let selected = if has_new_topics(&way) { topics.selected } else { Vec::new() };
         let topics = Topics { selected, ..topics };
         // Compares with the latest state: another node may have been faster.
         let mut news = news(&proposer.view(), link, way.0, topics, &mut findings);

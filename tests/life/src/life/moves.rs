@@ -121,6 +121,7 @@ impl Life {
             return false;
         }
         self.accept(&plan["loss"]);
+        self.may_miss_topics |= kinds.contains(&"topics_new");
         self.links = Links::default();
         self.read_links().await;
         let is_known = !plan["loss"]["skipped_messages"].is_null() && !kinds.contains(&"skips_unknown");
