@@ -383,13 +383,20 @@ impl BrokerCheck<'_> {
                 if (begin..end).contains(&offset)
                     && let Ok(pulled) = self.client.pull_one(&queue, offset).await
                 {
-                    marks.extend(pulled.message_at(offset).map(|record| store_mark(StoredMessage::of(record))));
+                    let mark = pulled.message_at(offset).map(|record| store_mark(StoredMessage::of(record)));
+                    marks.extend(mark.filter(|mark| !self.is_of_another(known, mark)));
                 }
             }
         }
         marks.truncate(wanted);
         marks.sort_by_key(|mark| (mark.stored_at, mark.position));
         marks
+    }
+
+    /// Brokers that are filled alike can store messages at the same position in the same millisecond. A record with
+    /// such a mark would be refused, as that of a renamed broker.
+    fn is_of_another(&self, broker: &str, mark: &StoreMark) -> bool {
+        self.instance.brokers.iter().any(|(other, known)| other != broker && known.marks.contains(mark))
     }
 
     /// Commits new names. Other nodes find out the same: what they report late is refused, because the records of the

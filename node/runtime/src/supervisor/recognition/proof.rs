@@ -8,6 +8,7 @@ use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::provenance::{PROPERTY, Provenance, StreamKey};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
+use causeway_core::topic::QueueId;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Class, Client, Error, Pull, Queue, StoredMessage};
 
@@ -42,8 +43,8 @@ enum Sign {
     Mark(StoreMark),
     /// Fingerprint of a source message.
     Read(u64),
-    /// A copy of a source offset.
-    Copied(StreamKey, i64),
+    /// A copy of an offset in a source queue. Other brokers have copies of the same offset in other queues.
+    Copied(StreamKey, QueueId, i64),
 }
 
 impl Proof {
@@ -51,7 +52,7 @@ impl Proof {
         matches!(self.sign, Sign::Mark(_))
     }
 
-    fn compare(&self, record: &Record) -> Store {
+    pub(super) fn compare(&self, record: &Record) -> Store {
         let is_same = match &self.sign {
             Sign::Mark(mark) => {
                 let (known, found) = (stored_message(mark), StoredMessage::of(record));
@@ -61,9 +62,14 @@ impl Proof {
                 found == known
             }
             Sign::Read(fingerprint) => record.fingerprint() == *fingerprint,
-            Sign::Copied(stream, source_offset) => {
+            Sign::Copied(stream, source, offset) => {
                 let provenance = record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok());
-                provenance.is_some_and(|found| found.stream == *stream && found.offset == *source_offset)
+                provenance.is_some_and(|found| {
+                    found.stream == *stream
+                        && found.broker == source.broker
+                        && found.queue == source.queue
+                        && found.offset == *offset
+                })
             }
         };
         if is_same { Store::Same } else { Store::Other }
@@ -120,14 +126,15 @@ pub(super) fn proofs(view: &State, instance: &Instance, broker: &str) -> Vec<Pro
         sign: Sign::Mark(mark.clone()),
     });
     let of_partition = |used: Use<'_>| {
-        let checkpoint = used.partition.checkpoint.as_ref()?;
+        // The same store lacks the messages of a deleted topic.
+        let checkpoint = used.partition.checkpoint.as_ref().filter(|_| !used.stream.extensions.is_deleted)?;
         let (offset, sign) = if used.is_source {
             (checkpoint.source_next.checked_sub(1)?, Sign::Read(checkpoint.fingerprint?))
         } else {
             let copy = checkpoint.last_copy?;
             let (stream, generation) = (used.id.stream, used.partition.generation);
             let key = StreamKey { cluster: view.cluster?, stream, generation };
-            (copy.target_offset, Sign::Copied(key, copy.source_offset))
+            (copy.target_offset, Sign::Copied(key, used.id.source.queue_id(), copy.source_offset))
         };
         let (topic, queue) = used.queue();
         Some(Proof { topic: topic.to_owned(), queue, offset, sign })
@@ -152,6 +159,7 @@ pub(super) async fn compare(client: &Client, broker: &str, proofs: &[Proof]) -> 
                 Some(_) => Store::Unknown,
             },
         };
+        tracing::trace!(broker, ?proof, ?found, "a known message is compared");
         if found == Store::Same {
             return Ok(found);
         }

@@ -1,5 +1,6 @@
 //! Brokers that come back with other names, addresses and stores.
 
+use causeway_core::checkpoint::{Checkpoint, LastCopy};
 use causeway_core::command::{NewPartition, Progress};
 use causeway_core::ids::InstanceIdentity;
 use causeway_core::instance::InstanceSpec;
@@ -120,13 +121,44 @@ async fn a_copy_of_a_store_beside_its_original_waits() {
     assert_eq!((known(&cluster), sources(&cluster)), (vec!["broker-a".to_owned()], vec![pair("broker-a", "broker-a")]));
 }
 
+#[tokio::test]
+async fn brokers_that_are_filled_alike_are_both_recorded() {
+    let (one, other) = (broker_at("broker-a", b"", Some(7)).await, broker_at("broker-b", b"", Some(7)).await);
+    one.store().others = vec![("broker-b".to_owned(), "stub".to_owned(), other.address())];
+    let cluster = cluster(&one, &["broker-a", "broker-b"]);
+    for _ in 0..2 {
+        look(&cluster).await.unwrap();
+    }
+    assert_eq!(known(&cluster), ["broker-a", "broker-b"]);
+}
+
+#[tokio::test]
+async fn only_the_copy_of_the_same_source_queue_proves_a_store() {
+    for (source, expected) in
+        [("broker-a;orders;0", Store::Same), ("broker-b;orders;0", Store::Other), ("broker-a;orders;1", Store::Other)]
+    {
+        let stub = broker("broker-a", b"").await;
+        let cluster = cluster(&stub, &["broker-a"]);
+        let mut view = State::clone(&cluster.view());
+        let id = view.partitions.keys().next().unwrap().clone();
+        let copy =
+            format!("CAUSEWAY\x011;c;{}-{}.0;1;00000000000000aa;{source}.0;5;17\x02", view.cluster.unwrap(), id.stream);
+        let target_offset = stub.store().append("orders", 0, b"message", copy.as_bytes()).unwrap();
+        let last_copy = Some(LastCopy { source_offset: 5, target_offset });
+        view.partitions.get_mut(&id).unwrap().checkpoint = Some(Checkpoint { last_copy, ..checkpoint(1, 6) });
+        let proofs = proofs(&view, &view.instances[&name("hohhot")], "target");
+        let record = &decode_all(&stub.store().stored("orders", 0).pop().unwrap()).unwrap()[0];
+        assert_eq!(proofs[0].compare(record), expected, "{source}");
+    }
+}
+
 /// Checkpoint behind the three messages of the broker.
 fn copied(cluster: &FakeCluster, stub: &Stub) {
     let last = stub.store().stored("orders", 0).pop().unwrap();
     let fingerprint = Some(decode_all(&last).unwrap()[0].fingerprint());
     let (partition, epoch) =
         cluster.view().partitions.iter().map(|(id, partition)| (id.clone(), partition.epoch)).next().unwrap();
-    let checkpoint = causeway_core::checkpoint::Checkpoint { fingerprint, ..checkpoint(epoch.0, 3) };
+    let checkpoint = Checkpoint { fingerprint, ..checkpoint(epoch.0, 3) };
     let progress = vec![Progress { partition, checkpoint }];
     cluster.change(|replica| replica.apply(Command::RecordProgress { node: ME, progress }));
 }
