@@ -26,6 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::links::client_with_masters;
 use crate::links::content;
 use crate::links::fence::Fence;
+use crate::links::liveness::REQUEST_TIMEOUT;
 use crate::links::liveness::if_gone;
 use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
@@ -39,6 +40,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout of one attempt at a link's step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Time after the expiry of routes from which a wait for the last copies needs an explanation.
+const OVERDUE: Duration = Duration::from_secs(15);
 
 /// Added for each topic. An attempt reads all routes and ends, and would never finish for a large link in a far region.
 const TOPIC_TIMEOUT: Duration = Duration::from_millis(30);
@@ -199,7 +203,15 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     self.close(view, link, from).await?;
                     self.raise_fence(view, link, from).await?;
                     let drained = drain(&self.instances, view, link, operation, from, &mut memory.arrivals);
-                    within_step(self.proposer.watch(), link, drained).await??;
+                    if let Err(why) = within_step(self.proposer.watch(), link, drained).await? {
+                        let is_overdue =
+                            first_attempt.elapsed().saturating_sub(OVERDUE).as_secs() > operation.route_seconds.into();
+                        return Err(if is_overdue {
+                            self.with_obstacle(view, link, &operation.to, why).await
+                        } else {
+                            why
+                        });
+                    }
                     // The next step cannot be aborted.
                     self.expect_proven(view, link, &operation.to).await
                 }
@@ -286,6 +298,14 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let obstacle = proof.map_err(|failure| failure.why)?.obstacles().into_iter().next();
         let obstacle = obstacle.map(|why| format!("{at} could not take over: {why}"));
         obstacle.or(lost.map(|topics| format!("{at} has lost messages of {}", named(topics)))).map_or(Ok(()), Err)
+    }
+
+    /// Adds to the reason for a wait what is wrong at an instance, so that an operator does not wait in vain.
+    async fn with_obstacle(&self, view: &State, link: &Link, at: &Name, why: String) -> String {
+        match timeout(REQUEST_TIMEOUT, self.expect_proven(view, link, at)).await {
+            Ok(Err(obstacle)) => format!("{why}; {obstacle}"),
+            _ => why,
+        }
     }
 
     /// Blocks users through access control, if the link has a fence for the instance.
