@@ -43,7 +43,7 @@ use crate::context::Context;
 use crate::links::liveness::REQUEST_TIMEOUT;
 use crate::links::routes::{Tables, read_table};
 use crate::links::{CONCURRENCY, client_with_masters, rounds};
-use crate::offsets::leftovers::{clamp_offsets, deleted_groups};
+use crate::offsets::leftovers::{Loss, clamp_offsets, deleted_groups};
 
 /// Time between two rounds. Most only read memory.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -316,7 +316,7 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         );
         for at in link.ends() {
             let topics = forgotten.iter().map(|(topic, _)| view.topic_at(link, topic, at).topic).collect();
-            is_complete &= clamp_offsets(&self.context.instances, link, at, &topics).await.is_ok();
+            is_complete &= clamp_offsets(&self.context.instances, link, at, &topics, Loss::Possible).await.is_ok();
         }
         for (topic, gone) in deleted() {
             let (mut exists, mut used_at) = (false, None);

@@ -25,7 +25,7 @@ use crate::links::scope::{topics_at, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters, content};
 use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
-use crate::offsets::leftovers::try_clamp;
+use crate::offsets::leftovers::{Loss, try_clamp};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
 const MAXIMUM_CHECKS: usize = 4;
@@ -79,7 +79,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up())
             && let Ok(Ok(lost)) = timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await
         {
-            try_clamp(&self.instances, link, at, lost.into_iter().collect()).await;
+            try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await;
         }
         let changed = self.set_writable(view, link, at, true).await.map_err(failed)?;
         let lifted = self.lower_fence(link, at, &Vec::from_iter(changed.masters.iter().cloned())).await;

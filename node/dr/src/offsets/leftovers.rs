@@ -27,6 +27,14 @@ pub(super) const NOTICED_WITHIN: i64 = 120_000;
 /// Maximum number of groups that one command forgets.
 const MOST_GROUPS: usize = 1_000;
 
+/// What is known of the topics whose offsets are checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Possible,
+    /// They have lost messages, so no offset in a queue that began again can be trusted.
+    Found,
+}
+
 /// Sets back offsets that are older than their queue. Brokers of 4.x keep those of a deleted topic, and all brokers
 /// those of a queue that began again. Once the queue has grown, the group would skip its first messages.
 ///
@@ -37,6 +45,7 @@ pub(crate) async fn clamp_offsets(
     link: &Link,
     at: &Name,
     topics: &BTreeSet<String>,
+    loss: Loss,
 ) -> Result<(), RequestError> {
     if topics.is_empty() || !keeps_groups(link) {
         return Ok(());
@@ -61,7 +70,7 @@ pub(crate) async fn clamp_offsets(
         let is_new = first == 0 && end > 0 && may_have_begun_again(&client, &place.queue()).await.unwrap_or(false);
         // The link writes these again, if the other instance has any.
         let is_synced = |full: &str| names.own(full).is_some_and(|group| synced.contains(&group));
-        groups.retain(|(group, offset)| *offset > end || is_new && is_synced(group));
+        groups.retain(|(group, offset)| *offset > end || is_new && (loss == Loss::Found || is_synced(group)));
         if groups.is_empty() {
             return Ok(());
         }
@@ -77,8 +86,15 @@ pub(crate) async fn clamp_offsets(
 }
 
 /// Like [`clamp_offsets`], before work that must not depend on it.
-pub(crate) async fn try_clamp(instances: &Arc<ClientPool>, link: &Link, at: &Name, topics: BTreeSet<String>) {
-    let clamped = in_time(Instant::now() + REQUEST_TIMEOUT, Box::pin(clamp_offsets(instances, link, at, &topics)));
+pub(crate) async fn try_clamp(
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    at: &Name,
+    topics: BTreeSet<String>,
+    loss: Loss,
+) {
+    let clamped =
+        in_time(Instant::now() + REQUEST_TIMEOUT, Box::pin(clamp_offsets(instances, link, at, &topics, loss)));
     if let Err(RequestError { why, .. }) = clamped.await {
         tracing::warn!(link = %link.spec.name, instance = %at, why, "failed to check for offsets from before a loss");
     }
@@ -106,7 +122,7 @@ pub(crate) async fn clamp_missing(
         let (client, _) = client_with_masters(instances, &link.primary).await?;
         client.topics().await?.iter().for_each(|topic| _ = topics.remove(topic));
     }
-    clamp_offsets(instances, link, &link.primary, &topics).await
+    clamp_offsets(instances, link, &link.primary, &topics, Loss::Possible).await
 }
 
 fn unless_refused<T: Default>(result: Result<T, Error>) -> Result<T, Error> {

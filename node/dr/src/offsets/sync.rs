@@ -53,7 +53,7 @@ use crate::offsets::group_creation::{GroupCreation, KnownGroups};
 use crate::offsets::groups::{Compared, look_again};
 use crate::offsets::groups::{Ends, Scope, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::{End, IdleGroups};
-use crate::offsets::leftovers::try_clamp;
+use crate::offsets::leftovers::{Loss, try_clamp};
 use crate::offsets::policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now};
 use crate::offsets::pops::Pops;
 use crate::offsets::shared_queues::SharedQueues;
@@ -244,7 +244,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         // Their offsets may be those of a deleted topic with the same name.
         let at_standby = BTreeSet::from_iter(new.iter().filter(|(_, home)| link.is_closed(home)).map(|(at, _)| at));
         let topics = at_standby.iter().map(|place| now.topic_at(link, &place.topic, link.standby()).topic);
-        try_clamp(&self.keeping.instances, link, link.standby(), topics.collect()).await;
+        try_clamp(&self.keeping.instances, link, link.standby(), topics.collect(), Loss::Possible).await;
         memory.compared.due.add(at_standby.iter().map(|place| place.group.clone()));
         self.settle(new.clone(), false).await?;
         self.settle(self.deleted_at_standby(&ends, &comparison).await, true).await?;

@@ -35,7 +35,7 @@ use crate::links::board::LinkBoard;
 use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
 use crate::offsets::groups::{Ends, TopicQueue};
-use crate::offsets::leftovers::{clamp_offsets, try_clamp};
+use crate::offsets::leftovers::{Loss, clamp_offsets, try_clamp};
 use crate::offsets::needs::{Needs, in_queue, needs};
 use crate::offsets::sync::keeps_groups;
 use crate::offsets::translator::is_removed;
@@ -157,7 +157,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         if losses.is_of_store || losses.is_partial || losses.streams.keys().any(is_older) {
             losses.refill(&self.proposer, &self.instances, at).await?;
             // A failover may come before the comparison.
-            try_clamp(&self.instances, link, at, losses.streams.into_values().collect()).await;
+            try_clamp(&self.instances, link, at, losses.streams.into_values().collect(), Loss::Found).await;
         }
         checks.complete.extend(emptied_at.map(|time| (at.clone(), time)));
         Ok(())
@@ -191,7 +191,7 @@ impl<P: Proposer + Sync> Refilling<P> {
             for at in fillable(link) {
                 let ends = waiting.iter().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
                 let topics = ends.filter(|end| end.instance == *at).map(|end| end.topic.clone()).collect();
-                clamp_offsets(&self.instances, link, at, &topics).await?;
+                clamp_offsets(&self.instances, link, at, &topics, Loss::Possible).await?;
             }
             let needs = match self.needs(&view, link).await {
                 Err(RequestError { code: ErrorCode::InstanceDenied | ErrorCode::InstanceRefused, why }) => {

@@ -217,8 +217,8 @@ impl Subject<'_> {
             ranges.extend(before_lost_target(partition).filter(|_| self.is_at_standby));
             let Some(overlap) = partition.overlap().filter(|overlap| slowest < overlap.compared.end) else { continue };
             let queues = BTreeSet::from_iter(overlap.spans.iter().map(|span| &span.queue).chain([&partition.target]));
-            if queues.len() > 1 {
-                // No partition would notice that the others are removed.
+            if queues.len() > 1 || checkpoint.last_copy.is_none() && !overlap.spans.is_empty() {
+                // No partition would notice that a queue without its copies is removed.
                 ends.target.refresh_route(topic).await?;
             }
             for queue in queues {
