@@ -56,6 +56,9 @@ public final class Resident {
                 if (!threadsEnd()) {
                     throw new IllegalStateException(Thread.activeCount() + " threads are left");
                 }
+                if (lacksDirectMemory()) {
+                    throw new IllegalStateException("half of the direct memory is still in use");
+                }
                 Files.createFile(socket.resolveSibling("idle"));
             }
         } catch (Throwable failure) {
@@ -113,6 +116,17 @@ public final class Resident {
             Thread.sleep(100);
         }
         return Thread.activeCount() <= MOST_THREADS;
+    }
+
+    /** Stopped brokers leave buffers behind. A later one would start, and then refuse messages. */
+    private static boolean lacksDirectMemory() throws ReflectiveOperationException {
+        try {
+            Class<?> netty = Class.forName("io.netty.util.internal.PlatformDependent");
+            long used = (Long) netty.getMethod("usedDirectMemory").invoke(null);
+            return used > (Long) netty.getMethod("maxDirectMemory").invoke(null) / 2;
+        } catch (ClassNotFoundException | NoSuchMethodException absent) {
+            return false;
+        }
     }
 
     /** Stops a server as SIGTERM does. */
