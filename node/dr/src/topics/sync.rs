@@ -197,8 +197,10 @@ async fn follow<P: Proposer>(
                     .iter()
                     .any(|(other, _)| siblings.iter().any(|sibling| sibling.id == other.id))
             };
-            let shared = Vec::from_iter(news.extract_if(.., is_shared));
-            news = [shared, without_residents(instances, link, news, refused, &mut findings).await].concat();
+            // A topic of this link is among them if the proposal of its stream back has failed.
+            let is_known = |found: &mut FoundTopic| view.link_stream(link, &found.target).is_some() || is_shared(found);
+            let known = Vec::from_iter(news.extract_if(.., is_known));
+            news = [known, without_residents(instances, link, news, refused, &mut findings).await].concat();
         }
         give_streams(proposer, link, news, refused, &mut findings).await;
     }
