@@ -33,6 +33,9 @@ const SHORTEST_SKIP: i64 = 512;
 /// Number of messages that can wait for their twin; about 30 MB.
 const MOST_WAITING: usize = 200_000;
 
+/// Number of paired messages that are remembered at least, to recognise a standby's duplicates; at most 10 MB.
+const REMEMBERED: usize = 50_000;
+
 /// Stays the same in every copy of a message.
 type Identity = [u64; 2];
 
@@ -176,6 +179,13 @@ impl<Q: Queue> Scan<Q> {
         Ok(read.records)
     }
 
+    /// Notes where the other side has some messages.
+    fn hold(&mut self, here: &Place, queue: &QueueId, target: Range<i64>) {
+        let source = here.offsets.clone();
+        self.held.insert(here.covers_from..source.end);
+        self.spans.push(Span { is_in_order: source.end - source.start == 1, source, queue: queue.clone(), target });
+    }
+
     fn exclude_if_unwanted(&mut self, record: &Record) {
         self.expired = self
             .expired
@@ -201,6 +211,8 @@ pub(super) struct Matching<Q> {
     waiting: BTreeMap<(bool, Identity, u64), Place>,
     /// Their keys in the order of reading. Includes some that are gone.
     arrivals: VecDeque<(bool, Identity, u64)>,
+    /// The primary's messages that have found their twin: the latest, and those before them.
+    paired: [BTreeMap<Identity, Place>; 2],
     read: u64,
     /// True if a message was given up although its twin may follow.
     pub(super) has_forgotten: bool,
@@ -208,8 +220,8 @@ pub(super) struct Matching<Q> {
 
 impl<Q: Queue> Matching<Q> {
     pub(super) fn new(scans: Vec<Scan<Q>>, keeps_bodies: bool) -> Self {
-        let (filters, waiting, arrivals) = Default::default();
-        Self { scans, filters, keeps_bodies, waiting, arrivals, read: 0, has_forgotten: false }
+        let (filters, waiting, arrivals, paired) = Default::default();
+        Self { scans, filters, keeps_bodies, waiting, arrivals, paired, read: 0, has_forgotten: false }
     }
 
     pub(super) fn scan(&self, is_primary: bool, id: &QueueId) -> Result<&Scan<Q>, RequestError> {
@@ -241,6 +253,7 @@ impl<Q: Queue> Matching<Q> {
             self.has_unread(side)
                 || self.waiting.range((side, [0; 2], 0)..).next().is_some_and(|(key, _)| key.0 == side)
         });
+        let primary = primary || self.paired.iter().any(|paired| !paired.is_empty());
         let matters =
             |scan: &Scan<Q>| !scan.is_done() && (scan.may_exclude || if scan.is_primary { standby } else { primary });
         let open = self.scans.iter().enumerate().filter(|(_, scan)| matters(scan));
@@ -264,11 +277,35 @@ impl<Q: Queue> Matching<Q> {
         let key = self.waiting.range((!side, identity, 0)..=(!side, identity, u64::MAX)).next().map(|(key, _)| *key);
         if let Some(twin) = key.and_then(|key| self.waiting.remove(&key)) {
             self.join(&place, &twin);
-        } else if may_follow {
+            // Without a key, equal messages can be different ones.
+            if record.property("UNIQ_KEY").is_some() {
+                self.remember(identity, if side { place } else { twin });
+            }
+            return;
+        }
+        if !side && let Some(original) = self.paired.iter().find_map(|paired| paired.get(&identity)) {
+            hold_duplicate(&mut self.scans, &place, original);
+        }
+        if may_follow {
             self.read += 1;
             self.waiting.insert((side, identity, self.read), place);
             self.arrivals.push_back((side, identity, self.read));
             self.make_room();
+        }
+    }
+
+    /// Notes a paired message of the primary. Its duplicates at the standby go on waiting, since it may have some too.
+    fn remember(&mut self, identity: Identity, original: Place) {
+        let [latest, earlier] = &mut self.paired;
+        if latest.contains_key(&identity) {
+            return;
+        }
+        for (_, duplicate) in self.waiting.range((false, identity, 0)..=(false, identity, u64::MAX)) {
+            hold_duplicate(&mut self.scans, duplicate, &original);
+        }
+        latest.insert(identity, original);
+        if latest.len() == REMEMBERED {
+            *earlier = std::mem::take(latest);
         }
     }
 
@@ -297,13 +334,7 @@ impl<Q: Queue> Matching<Q> {
                 length: before.map_or(0, |run| run.length) + 1,
             });
             scan.matched_to = scan.matched_to.max(source.end);
-            scan.held.insert(here.covers_from..source.end);
-            scan.spans.push(Span {
-                is_in_order: source.end - source.start == 1,
-                source,
-                queue: twin.id.clone(),
-                target,
-            });
+            scan.hold(here, &twin.id, target);
         }
     }
 
@@ -344,6 +375,13 @@ impl<Q: Queue> Matching<Q> {
             });
         }
         Ok(())
+    }
+}
+
+/// Keeps a message that a standby has twice from being copied to a primary that has it once.
+fn hold_duplicate<Q: Queue>(scans: &mut [Scan<Q>], duplicate: &Place, original: &Place) {
+    if let Ok([standby, primary]) = scans.get_disjoint_mut([duplicate.scan, original.scan]) {
+        standby.hold(duplicate, &primary.id, original.offsets.clone());
     }
 }
 

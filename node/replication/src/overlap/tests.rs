@@ -5,11 +5,18 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::matching::{Expired, Matching, Scan};
-use crate::memory::{MemoryQueue, message};
+use crate::memory::{MemoryQueue, Message, message};
 
 fn filled(numbers: impl IntoIterator<Item = u64>) -> MemoryQueue {
     let queue = MemoryQueue::default();
     queue.append_all(numbers.into_iter().map(message));
+    queue
+}
+
+fn with_keys(numbers: &[u64]) -> MemoryQueue {
+    let queue = MemoryQueue::default();
+    let keyed = |number: &u64| Message { properties: format!("UNIQ_KEY\x01{number}\x02").into(), ..message(*number) };
+    queue.append_all(numbers.iter().map(keyed));
     queue
 }
 
@@ -50,6 +57,20 @@ async fn equal_messages_count_one_by_one() {
     let mut matching = opened(&filled([1, 1, 1, 2]), &[filled([1, 1])]).await;
     matching.run().await.unwrap();
     assert_eq!(held(&matching, true), [(0, 2)]);
+    let mut matching = opened(&filled([1]), &[filled([1, 1])]).await;
+    matching.run().await.unwrap();
+    assert_eq!(held(&matching, false), [(0, 1)], "without a key, the second may be another message");
+}
+
+#[tokio::test]
+async fn the_duplicates_of_a_standby_stay_there() {
+    // The side that begins with the older message is read first.
+    for (primary, standby, expected) in [([0, 4, 8], [4, 4, 8, 12], (0, 3)), ([4, 8, 12], [0, 4, 4, 8], (1, 4))] {
+        let mut matching = opened(&with_keys(&primary), &[with_keys(&standby), with_keys(&[8, 16])]).await;
+        matching.run().await.unwrap();
+        assert_eq!(held(&matching, false), [expected]);
+        assert_eq!(matching.scan(false, &queue(1)).unwrap().held.first_gap(0), 1);
+    }
 }
 
 #[tokio::test]
