@@ -37,6 +37,10 @@ pub(crate) struct Holdings {
     pub(crate) present: Ids,
     /// Messages that it held and lost, also if it has got them again.
     pub(crate) destroyed: Ids,
+    /// Messages that it may have twice. It passes both on only as a primary.
+    pub(crate) doubled: Ids,
+    /// True for an old primary until the decision after its failover.
+    pub(crate) is_undecided: bool,
 }
 
 impl Holdings {
@@ -105,11 +109,13 @@ impl Ledger {
             let now = Ids::from_iter(holdings.brokers.iter().flat_map(Contents::values).flatten().map(|(_, id)| *id));
             gone.extend(holdings.present.difference(&now).map(|id| (at, *id)));
             holdings.present = now;
+            self.exempt.extend(holdings.doubled.iter().filter(|id| primary_of(self.messages[**id].topic) == at));
         }
         for (at, id) in gone {
             self.instances[at].destroyed.insert(id);
             let (message, holds) = (&self.messages[id], |at: usize| self.instances[at].present.contains(&id));
-            let was_upstream = at == message.origin || at == primary_of(message.topic);
+            let was_upstream =
+                at == message.origin || at == primary_of(message.topic) || self.instances[at].is_undecided;
             for account in self.groups.values_mut() {
                 let seems_here = account.seen_at == at && at == primary_of(message.topic);
                 if account.home == at || seems_here || (was_upstream && !self.instances[account.home].has_had(id)) {
@@ -128,7 +134,9 @@ impl Ledger {
             for (contents, broker) in holdings.brokers.iter().zip(BROKERS) {
                 for ((topic, queue), held) in contents {
                     let (place, mut last) = (format_args!("{instance} {topic} {broker}/{queue}"), BTreeMap::new());
-                    for (_, id) in held.iter().filter(|(_, id)| !self.exempt.contains(id)) {
+                    for (_, id) in
+                        held.iter().filter(|(_, id)| !self.exempt.contains(id) && !holdings.doubled.contains(id))
+                    {
                         if !seen.insert(*id) {
                             return Checker::Twice.fails(format!("{place} has a second copy of {id}"));
                         }

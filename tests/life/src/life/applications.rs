@@ -334,6 +334,7 @@ impl Life {
                 life.consume(group, usize::MAX).await;
                 life.ledger.check_group(group)?;
             }
+            life.skip_expired_events().await;
             life.check_events()
         })
         .await

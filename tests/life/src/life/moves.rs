@@ -91,7 +91,10 @@ impl Life {
             self.read_links().await;
             let (now, mut is_paused) = (self.links.named(&link.name).unwrap(), false);
             for (topic, since) in pauses.iter_mut().filter(|_| is_settled) {
-                if !self.route(topic).await.is_empty() {
+                // A site can move the topics of other links meanwhile.
+                let is_of_others = self.links.of_topic(topic).all(|other| other.name != link.name)
+                    && self.links.of_topic(topic).any(Link::is_moving);
+                if is_of_others || !self.route(topic).await.is_empty() {
                     *since = None;
                 } else if since.get_or_insert_with(Instant::now).elapsed().as_secs() > longest {
                     return Checker::Pause

@@ -11,6 +11,7 @@ use super::links::{Link, OWN_LINK, instance_named};
 use super::{BrokerState, DELIVERIES, EVENTS, Life};
 use crate::act::{BROKERS, GROUPS, TOPICS};
 use crate::api::{items, text};
+use crate::history::Feature;
 use crate::outcome::{Checked, Checker};
 use crate::wire::Queue;
 
@@ -173,7 +174,7 @@ impl Life {
             ["link", "abort", ..] => {
                 let waits_for = text(&link.view["operation"]["waits_for"]);
                 let mut brokers = BROKERS.iter().zip(self.instances[link.primary].brokers);
-                let is_in_vain = link.view["operation"]["step"] == "giving"
+                let is_in_vain = ["giving", "opening"].contains(&text(&link.view["operation"]["step"]))
                     && brokers.any(|(name, state)| state == BrokerState::Retired && waits_for.contains(name));
                 let causes = ["could not take over", "has lost", "check brokerPermission"];
                 (is_in_vain || causes.iter().any(|cause| waits_for.contains(cause)))
@@ -276,6 +277,20 @@ impl Life {
             (false, _) => self.refill(&link.name).await,
             (true, true) => Ok(()),
             (true, false) => Err(Value::Null),
+        }
+    }
+
+    /// As the page of the error code says. A skipped event that has not expired still fails the check.
+    pub(super) async fn skip_expired_events(&self) {
+        if !self.setup.has(Feature::Bus) {
+            return;
+        }
+        for target in items(&self.api.get("targets").await["items"]) {
+            if text(&target["why"]).contains("gone before") {
+                let path = format!("rules/{}/{}:decide", text(&target["bus"]), text(&target["rule"]));
+                let skip = json!({ "target": target["name"], "stop": target["stop"], "skip": true });
+                let _tried_again = self.api.call("POST", &path, &skip).await;
+            }
         }
     }
 

@@ -135,7 +135,12 @@ impl Life {
         self.reshape(topic, at, |[_, write, permission]| [write, write, permission]).await;
         self.observe().await?;
         // The broker keeps them, and shows them beside their new copies if the topic grows again.
-        self.ledger.exempt.extend(&before - &self.ledger.instances[at].present);
+        let (hidden, primary) = (&before - &self.ledger.instances[at].present, self.links.primary_of(topic));
+        for (_, holdings) in
+            self.ledger.instances.iter_mut().enumerate().filter(|(any, _)| *any == at || *any != primary)
+        {
+            holdings.doubled.extend(&hidden);
+        }
         self.unsettle();
         Ok(true)
     }
