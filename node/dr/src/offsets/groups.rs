@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use causeway_core::ids::Incarnation;
 use causeway_core::link::{CopyDirection, GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
@@ -229,6 +230,17 @@ struct Part<'a> {
     partition: &'a Partition,
 }
 
+impl Part<'_> {
+    /// End of the copies from before a restart that a group has reached, until a new copy can place the group.
+    fn end_before_restart(&self, consumed: i64) -> Option<i64> {
+        let checkpoint = self.partition.checkpoint.as_ref().filter(|checkpoint| checkpoint.last_copy.is_none())?;
+        let began = self.partition.activations.first()?.from;
+        let has_reached =
+            self.partition.source_incarnation != Incarnation::default() && (1..=consumed).contains(&began);
+        has_reached.then_some(checkpoint.target_next)
+    }
+}
+
 /// Partitions that were copied into a target queue, and whose source queues nobody can consume any more.
 #[derive(Default)]
 struct Retired {
@@ -431,8 +443,10 @@ fn stand(
         }
     };
     let found = present.and_then(|present| present.get(place)).copied();
-    // A group that has passed the copies of a retired queue has nothing to go back for.
-    let wanted = found.filter(|_| is_through).map_or(wanted, |found| wanted.max(found.min(retired.end)));
+    // A group that has passed the copies of a retired or restarted queue has nothing to go back for.
+    let earlier =
+        consumed.iter().filter_map(|(part, offset)| part.end_before_restart(*offset)).fold(retired.end, i64::max);
+    let wanted = found.filter(|_| is_through).map_or(wanted, |found| wanted.max(found.min(earlier)));
     // A queue with only such copies keeps the group before those that it has not consumed.
     let waiting = found.filter(|_| consumed.is_empty()).map_or(0, |found| (wanted.min(retired.end) - found).max(0));
     look.standings.push(TargetOffsets {

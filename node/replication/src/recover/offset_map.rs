@@ -141,8 +141,8 @@ impl OffsetMap {
 
     /// Whether a group at this source offset is past a record; none if it is no copy of this partition.
     ///
-    /// A group that has reached the position of a restart is past all earlier copies: their originals are consumed,
-    /// copied again, or gone from the source.
+    /// A group that [has passed a restart](has_passed_restart) is past all earlier copies: their originals are
+    /// consumed, copied again, or gone from the source.
     fn is_past(&self, record: &Record, offset: i64) -> Option<bool> {
         if let Some(copy) = self.own.recognise(record) {
             return Some(copy.place.source_offset < offset);
@@ -150,7 +150,8 @@ impl OffsetMap {
         let (maker, copy) = CopyFinder::of(record)?;
         let is_before_restart = maker.incarnation < self.own.incarnation
             && (maker.stream, &maker.source) == (self.own.stream, &self.own.source);
-        is_before_restart.then(|| copy.offset < offset || self.began.is_some_and(|began| began <= offset))
+        is_before_restart
+            .then(|| copy.offset < offset || self.began.is_some_and(|began| has_passed_restart(began, offset)))
     }
 
     /// Removes cached results, in both directions, except for these offsets.
@@ -405,6 +406,13 @@ impl OffsetMap {
             }
         }
     }
+}
+
+/// True if a group has consumed a message from after a restart at `began`, or if the whole queue began again. An idle
+/// group may belong to the target, where it still needs the copies of messages that the source has lost.
+#[must_use]
+pub fn has_passed_restart(began: i64, consumed: i64) -> bool {
+    began == 0 || began < consumed
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
-use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach};
+use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach, has_passed_restart};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, TargetQueue};
 use causeway_replication::{check_source, clock};
@@ -293,13 +293,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         })
     }
 
-    /// True if a group has yet to reach the position at which a queue was restarted. Only the earlier copies themselves
+    /// True if a group has yet to pass the position at which a queue was restarted. Only the earlier copies themselves
     /// tell which of them it has consumed.
     fn is_before_restart(&self, standing: &TargetOffsets) -> bool {
         standing.consumed.iter().any(|(id, offset)| {
             let restarted =
                 self.view.partitions.get(id).filter(|partition| partition.source_incarnation != Incarnation::default());
-            restarted.and_then(|partition| partition.activations.first()).is_some_and(|began| *offset < began.from)
+            restarted
+                .and_then(|partition| partition.activations.first())
+                .is_some_and(|began| !has_passed_restart(began.from, *offset))
         })
     }
 

@@ -219,7 +219,12 @@ async fn a_group_is_put_forward_over_what_it_consumed_and_over_nothing_else() {
 async fn copies_from_before_a_restart_are_passed_unless_the_group_still_needs_their_originals() {
     let (queue, mut places, _) = target((0..100).map(Some).chain([None]));
     places.own.incarnation = places.own.incarnation.next();
-    for (began, offset, expected) in [(0, 10, Advance::Others(100)), (80, 20, Advance::To(20))] {
+    for (began, offset, expected) in [
+        (0, 10, Advance::Others(100)),
+        (80, 20, Advance::To(20)),
+        (80, 80, Advance::To(80)),
+        (80, 81, Advance::Others(100)),
+    ] {
         places.began = Some(began);
         let reach = Reach { from: 10, to: 110, clear: 110, row: 0..0, passed: &(0..0) };
         assert_eq!(OffsetMap::advance(&[(&places, offset)], &queue, reach).await, Ok(expected));
