@@ -15,6 +15,7 @@ use causeway_replication::gauge::PartitionFigures;
 use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey};
 
 use super::{Finding, Streams, any};
+use crate::links::scope::has_moved;
 use crate::observe::{Fact, Facts};
 use crate::offsets::skips::left_out;
 
@@ -154,7 +155,7 @@ fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     let unreadable = || primary.unread.iter().filter(|(_, unread)| unread.unreadable > 0);
     let messages = unreadable().map(|(_, unread)| unread.unreadable).sum();
     // Brokers that elect another master can undo a switchover.
-    let was_opened = link.both_ways_since.is_some() && link.operation.is_none();
+    let was_opened = has_moved(link) && link.operation.is_none();
     found.extend([
         any(unreadable().map(|(topic, _)| topic.clone()), |topics| Finding::QueuesUnreadable(topics, messages)),
         Some(primary.uncounted()).filter(|messages| *messages > 0).map(Finding::NewQueues),

@@ -35,3 +35,13 @@ pub(crate) fn topics_to_open(view: &State, link: &Link, at: &Name) -> BTreeSet<S
     });
     topics
 }
+
+/// True if a move has given a link its primary. The second link of a chain also copies both ways after a refill.
+pub(crate) fn has_moved(link: &Link) -> bool {
+    let past = &link.extensions;
+    let is_only_refilled = past.reset_at.is_some()
+        && past.moved_at.is_none()
+        && !link.undecided
+        && link.primary == *link.spec.first_primary();
+    link.both_ways_since.is_some() && !is_only_refilled
+}

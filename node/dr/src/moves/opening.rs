@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::links::liveness::if_gone;
 use crate::links::routes::{Routes, Table, Tables, read_table};
-use crate::links::scope::{topics_at, topics_to_open};
+use crate::links::scope::{has_moved, topics_at, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters, content};
 use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
@@ -99,7 +99,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         operation: &Operation,
         opened: &mut Option<Timestamp>,
     ) -> Result<(), String> {
-        if *opened != Some(operation.began) {
+        // A refill also ends with this step. A link that has never moved has closed nothing at its primary.
+        if has_moved(link) && *opened != Some(operation.began) {
             expect_all(view, link, &operation.to, &self.set_writable(view, link, &operation.to, true).await?)?;
             *opened = Some(operation.began);
         }
