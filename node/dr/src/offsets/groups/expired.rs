@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::{Fault, Resolution};
@@ -22,6 +23,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{TargetQueue, queue_of};
 use causeway_rocketmq::Client;
 use futures::StreamExt as _;
+use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Comparison, Ends, GroupLook, Offsets, TopicQueue};
@@ -44,6 +46,8 @@ struct Subject<'a> {
     gone: Vec<QueueId>,
     offsets: BTreeSet<i64>,
     is_at_standby: bool,
+    /// Set once the route of the target topic is read again. Shared by the queues of a topic.
+    refreshed: Arc<OnceCell<()>>,
 }
 
 #[derive(Default)]
@@ -137,6 +141,7 @@ fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -
         let back = Vec::from_iter(back.filter(|(_, partition)| !partition.queue.is_replaced()));
         let gone = back.iter().filter(|(_, partition)| partition.queue.phase.is_over());
         let gone = Vec::from_iter(gone.map(|(id, partition)| partition.source(id).queue_id()));
+        let refreshed = Arc::default();
         for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| !partition.has_unknown_lag()) {
             let new = || Subject {
                 stream,
@@ -145,6 +150,7 @@ fn subjects<'a>(view: &'a State, link: &'a Link, (from, _): CopyDirection<'a>) -
                 gone: gone.clone(),
                 offsets: BTreeSet::new(),
                 is_at_standby: link.is_closed(from),
+                refreshed: Arc::clone(&refreshed),
             };
             subjects.entry(place(partition.source(id).queue_id())).or_insert_with(new).there.push((id, partition));
         }
@@ -219,7 +225,7 @@ impl Subject<'_> {
             let queues = BTreeSet::from_iter(overlap.spans.iter().map(|span| &span.queue).chain([&partition.target]));
             if queues.len() > 1 || checkpoint.last_copy.is_none() && !overlap.spans.is_empty() {
                 // No partition would notice that a queue without its copies is removed.
-                ends.target.refresh_route(topic).await?;
+                self.refreshed.get_or_try_init(|| async { ends.target.refresh_route(topic).await.map(drop) }).await?;
             }
             for queue in queues {
                 let minimum = deleted.minimum(ends, topic, queue).await?;
@@ -231,6 +237,10 @@ impl Subject<'_> {
             if self.is_at_standby && !overlap.is_inherited() && self.stream.spec.rules.select_everything() {
                 // The primary has lost these, and the stream had passed them before the comparison.
                 ranges.extend(outside(&overlap.spans, overlap.compared.start));
+            }
+            if !self.is_at_standby && overlap.is_inherited() && self.stream.spec.rules.select_everything() {
+                // Only this instance had these when it was the standby, and the way back leaves them out.
+                ranges.extend(outside(&overlap.spans, overlap.compared.end));
             }
             start = Some(partition.start).filter(|_| overlap.compared.start > 0 && !self.is_at_standby);
         }
