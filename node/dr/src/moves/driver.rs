@@ -26,8 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::links::client_with_masters;
 use crate::links::content;
 use crate::links::fence::Fence;
-use crate::links::liveness::REQUEST_TIMEOUT;
-use crate::links::liveness::if_gone;
+use crate::links::liveness::{REQUEST_TIMEOUT, if_gone};
 use crate::links::scope::topics_at;
 use crate::moves::deliver::Delivery;
 use crate::moves::draining::{Arrivals, drain, parts};
@@ -41,11 +40,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of one attempt at a link's step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time after the expiry of routes from which a wait for the last copies needs an explanation.
-const OVERDUE: Duration = Duration::from_secs(15);
-
 /// Added for each topic. An attempt reads all routes and ends, and would never finish for a large link in a far region.
 const TOPIC_TIMEOUT: Duration = Duration::from_millis(30);
+
+/// Time after the expiry of routes from which a wait for the last copies needs an explanation.
+const OVERDUE: Duration = Duration::from_secs(15);
 
 /// Time for which opening is tried before an abort or a deadline ends it.
 const OPENING_GRACE: Duration = Duration::from_secs(10);
@@ -69,6 +68,14 @@ struct OperationState {
     opened: Option<Timestamp>,
     /// Start of the step, and the time of this node's first attempt at it.
     first_attempt: Option<(Timestamp, Instant)>,
+    proof: Option<LastProof>,
+}
+
+/// Result of the last look at the standby during an overdue wait.
+#[derive(Debug)]
+struct LastProof {
+    at: Instant,
+    obstacle: Option<String>,
 }
 
 /// Drives operations until the node stops. An unreachable instance delays its own links only.
@@ -206,11 +213,11 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                     if let Err(why) = within_step(self.proposer.watch(), link, drained).await? {
                         let is_overdue =
                             first_attempt.elapsed().saturating_sub(OVERDUE).as_secs() > operation.route_seconds.into();
-                        return Err(if is_overdue {
-                            self.with_obstacle(view, link, &operation.to, why).await
-                        } else {
-                            why
-                        });
+                        if !is_overdue {
+                            return Err(why);
+                        }
+                        let explained = self.with_obstacle(view, link, &operation.to, why, &mut memory.proof);
+                        return Err(within_step(self.proposer.watch(), link, explained).await?);
                     }
                     // The next step cannot be aborted.
                     self.expect_proven(view, link, &operation.to).await
@@ -301,10 +308,22 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     }
 
     /// Adds to the reason for a wait what is wrong at an instance, so that an operator does not wait in vain.
-    async fn with_obstacle(&self, view: &State, link: &Link, at: &Name, why: String) -> String {
-        match timeout(REQUEST_TIMEOUT, self.expect_proven(view, link, at)).await {
-            Ok(Err(obstacle)) => format!("{why}; {obstacle}"),
-            _ => why,
+    /// It looks seldom, because producers wait meanwhile.
+    async fn with_obstacle(
+        &self,
+        view: &State,
+        link: &Link,
+        at: &Name,
+        why: String,
+        last: &mut Option<LastProof>,
+    ) -> String {
+        if last.as_ref().is_none_or(|last| last.at.elapsed() > OVERDUE) {
+            let proven = timeout(REQUEST_TIMEOUT, self.expect_proven(view, link, at)).await;
+            *last = Some(LastProof { at: Instant::now(), obstacle: proven.ok().and_then(Result::err) });
+        }
+        match last.as_ref().and_then(|last| last.obstacle.as_ref()) {
+            Some(obstacle) => format!("{why}; {obstacle}"),
+            None => why,
         }
     }
 

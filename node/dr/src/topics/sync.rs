@@ -18,7 +18,7 @@ use causeway_core::link::{CopyDirection, FoundTopic, Link, LinkExtensions};
 use causeway_core::name::Name;
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::state::State;
-use causeway_core::stream::{DesiredState, Stream};
+use causeway_core::stream::DesiredState;
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::{ClientPool, Purpose};
@@ -269,10 +269,7 @@ async fn give_streams<P: Proposer>(
     refused.retain(|_, (.., at)| at.elapsed() < RETRY_INTERVAL);
     let (again, new): (Vec<_>, Vec<_>) = topics.into_iter().partition(|found| refused.contains_key(&found.source));
     // Asked before each proposal, because all nodes go through the same list.
-    let is_followed = |found: &FoundTopic| {
-        let is_member = |stream: &Stream| stream.is_of_link(&link.spec.name);
-        proposer.view().streams_reading(&found.source).into_iter().any(is_member)
-    };
+    let is_followed = |found: &FoundTopic| proposer.view().link_stream(link, &found.source).is_some();
     let proposals =
         futures::stream::iter(new.into_iter().filter(|found| !is_followed(found))).map(|found| async move {
             let outcome = proposer.propose(Command::FollowTopic { link: link.id, found: found.clone() }).await;
