@@ -39,8 +39,6 @@ pub(crate) struct Holdings {
     pub(crate) destroyed: Ids,
     /// Messages that it may have twice. It passes both on only as a primary.
     pub(crate) doubled: Ids,
-    /// True for an old primary until the decision after its failover.
-    pub(crate) is_undecided: bool,
 }
 
 impl Holdings {
@@ -103,7 +101,8 @@ impl Ledger {
 
     /// Takes in new contents of the brokers. A message that is gone excuses the groups that consume there, and those
     /// that it had not reached from there yet. It does not excuse a group that moves there later.
-    pub(crate) fn update(&mut self, primary_of: impl Fn(&str) -> usize) {
+    /// `is_undecided` is true for an old primary until the decision after its failover.
+    pub(crate) fn update(&mut self, primary_of: impl Fn(&str) -> usize, is_undecided: impl Fn(usize) -> bool) {
         let mut gone = Vec::new();
         for (at, holdings) in self.instances.iter_mut().enumerate() {
             let now = Ids::from_iter(holdings.brokers.iter().flat_map(Contents::values).flatten().map(|(_, id)| *id));
@@ -114,8 +113,7 @@ impl Ledger {
         for (at, id) in gone {
             self.instances[at].destroyed.insert(id);
             let (message, holds) = (&self.messages[id], |at: usize| self.instances[at].present.contains(&id));
-            let was_upstream =
-                at == message.origin || at == primary_of(message.topic) || self.instances[at].is_undecided;
+            let was_upstream = at == message.origin || at == primary_of(message.topic) || is_undecided(at);
             for account in self.groups.values_mut() {
                 let seems_here = account.seen_at == at && at == primary_of(message.topic);
                 if account.home == at || seems_here || (was_upstream && !self.instances[account.home].has_had(id)) {

@@ -220,10 +220,8 @@ impl Life {
                 self.ledger.instances[at].brokers[broker] = contents;
             }
         }
-        for (at, holdings) in self.ledger.instances.iter_mut().enumerate() {
-            holdings.is_undecided = self.links.0.iter().any(|link| link.standby == at && link.is_undecided());
-        }
-        self.ledger.update(|topic| self.links.primary_of(topic));
+        let is_undecided = |at| self.links.0.iter().any(|link| link.standby == at && link.is_undecided());
+        self.ledger.update(|topic| self.links.primary_of(topic), is_undecided);
         self.ledger.check_stores()
     }
 

@@ -234,11 +234,14 @@ impl Part<'_> {
     /// End of the copies from before a restart that a group has reached, until a new copy can place the group.
     fn end_before_restart(&self, consumed: i64) -> Option<i64> {
         let checkpoint = self.partition.checkpoint.as_ref().filter(|checkpoint| checkpoint.last_copy.is_none())?;
-        let began = self.partition.activations.first()?.from;
-        let has_reached =
-            self.partition.source_incarnation != Incarnation::default() && (1..=consumed).contains(&began);
-        has_reached.then_some(checkpoint.target_next)
+        (1..=consumed).contains(&restarted_at(self.partition)?).then_some(checkpoint.target_next)
     }
+}
+
+/// Source offset at which a partition continued after its last restart.
+pub(super) fn restarted_at(partition: &Partition) -> Option<i64> {
+    let first = partition.activations.first()?;
+    (partition.source_incarnation != Incarnation::default()).then_some(first.from)
 }
 
 /// Partitions that were copied into a target queue, and whose source queues nobody can consume any more.

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Fault;
-use causeway_core::ids::Incarnation;
 use causeway_core::link::GroupTopic;
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
@@ -20,7 +19,7 @@ use causeway_runtime::proposer::Proposer;
 use futures::{StreamExt as _, TryFutureExt as _};
 
 use super::{CONCURRENCY, SyncState, Visitor, deliveries};
-use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue};
+use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue, restarted_at};
 use crate::offsets::idle_groups::End;
 use crate::offsets::leftovers::NOTICED_WITHIN;
 use crate::offsets::policy::Judgement;
@@ -297,11 +296,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     /// tell which of them it has consumed.
     fn is_before_restart(&self, standing: &TargetOffsets) -> bool {
         standing.consumed.iter().any(|(id, offset)| {
-            let restarted =
-                self.view.partitions.get(id).filter(|partition| partition.source_incarnation != Incarnation::default());
-            restarted
-                .and_then(|partition| partition.activations.first())
-                .is_some_and(|began| !has_passed_restart(began.from, *offset))
+            self.view.partitions.get(id).and_then(restarted_at).is_some_and(|began| !has_passed_restart(began, *offset))
         })
     }
 
