@@ -229,6 +229,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             had_owner: self.job.partition.checkpoint.is_some(),
             in_flight_wait,
             passed_over: passed_over(&self.job.partition),
+            condition: Arc::clone(&self.condition),
         };
         let mut recovery = TailRecovery::new(cause, input);
         let mut findings = Findings::default();

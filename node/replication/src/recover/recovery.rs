@@ -17,6 +17,7 @@
 //!   and reads only what follows. Otherwise it might read a long range that waits for durability.
 
 use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::checkpoint::{Checkpoint, LastCopy};
@@ -26,6 +27,7 @@ use causeway_core::ids::Epoch;
 use tokio::time::sleep;
 
 use crate::boundary::{Boundary, Witness};
+use crate::condition::Condition;
 use crate::exit::PartitionExit;
 use crate::ports::Sink;
 use crate::recover::late::LateCopies;
@@ -75,6 +77,8 @@ pub(crate) struct RecoveryInput {
     pub(crate) in_flight_wait: InFlightWait,
     /// Source offsets of damaged records that an operator decided to skip. They are not used for comparisons.
     pub(crate) passed_over: Vec<i64>,
+    /// Shows a long wait for acknowledged copies.
+    pub(crate) condition: Arc<Condition>,
 }
 
 /// Position from which copying continues.
@@ -110,6 +114,8 @@ pub(crate) struct TailRecovery {
     input: RecoveryInput,
     connection: Option<u64>,
     waited: bool,
+    /// True while acknowledged copies may only be hidden. Attempts that confirm their loss do not wait for them again.
+    must_show: bool,
     /// True if recovery starts from the newest copy (`reached`), not the durable one. Then the run knows every
     /// copy below `complete_to`, and only the range after it must be read.
     from_newest: bool,
@@ -121,7 +127,16 @@ pub(crate) struct TailRecovery {
 impl TailRecovery {
     pub(crate) fn new(cause: Cause, input: RecoveryInput) -> Self {
         let tail = Tail::after(&input.durable, 0, None);
-        Self { cause, input, connection: None, waited: false, from_newest: false, tail, left_behind: 0 }
+        Self {
+            cause,
+            input,
+            connection: None,
+            waited: false,
+            must_show: false,
+            from_newest: false,
+            tail,
+            left_behind: 0,
+        }
     }
 
     /// Number of copies that will be duplicates after the rewind requested by the last attempt.
@@ -149,13 +164,14 @@ impl TailRecovery {
             let has_newest = self.input.verified == Some(connection) || self.input.reached == self.input.durable;
             self.begin(self.cause == Cause::Check && has_newest);
             self.waited = false;
+            self.must_show = self.input.verified == Some(connection);
         }
         if self.input.verified == Some(connection)
             && let Some(resumed) = self.unchanged(sink, own).await?
         {
             return Ok((connection, resumed));
         }
-        let end = self.settled_end(sink, connection, settings).await?;
+        let end = self.settled_end(sink, settings).await?;
         let minimum = sink.minimum().await?;
         let effective_end = if let Cause::Stray { from, .. } = self.cause { from.min(end) } else { end };
         // | last copy | end of the queue | result |
@@ -251,12 +267,7 @@ impl TailRecovery {
     }
 
     /// Waits until each earlier request has either been stored or never will be. Returns the end of the target queue.
-    async fn settled_end<K: Sink>(
-        &mut self,
-        sink: &K,
-        connection: u64,
-        settings: &ReplicateSettings,
-    ) -> Result<i64, RequestError> {
+    async fn settled_end<K: Sink>(&mut self, sink: &K, settings: &ReplicateSettings) -> Result<i64, RequestError> {
         let wait = match self.cause {
             Cause::Start if self.input.had_owner => self.input.in_flight_wait.duration(settings),
             Cause::Unknown => Some(settings.settle_own),
@@ -284,7 +295,10 @@ impl TailRecovery {
             // The queue has only acknowledged copies, and all of them are readable.
             return Ok(end);
         }
-        wait_until_readable(sink, expected, self.input.verified == Some(connection), settings).await
+        let report = |failure: &RequestError| self.input.condition.blocked(failure);
+        let end = wait_until_readable(sink, expected, self.must_show, settings, report).await?;
+        self.must_show &= end >= expected;
+        Ok(end)
     }
 
     fn complete_to(&self) -> Option<i64> {

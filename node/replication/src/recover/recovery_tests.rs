@@ -146,6 +146,19 @@ async fn what_was_acknowledged_over_this_connection_is_waited_for_though_the_bro
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_partition_is_blocked_only_while_its_copies_are_hidden() {
+    let scene = Scene::new(10);
+    scene.sink.play([Step::ShowLater(75_000), Step::Store]);
+    let state_after = async |seconds| {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        scene.run.gauge.condition().state
+    };
+    let (_, hidden, shown) = tokio::join!(scene.play_for(110), state_after(70), state_after(100));
+    assert_eq!([hidden, shown], [RunState::Blocked, RunState::Running]);
+    assert_eq!(scene.copied(), scene.bodies(0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_was_frozen_is_given_time_after_it_answers() {
     let mut scene = by_tens(30);
     let retry_longest = Duration::from_millis(100);
@@ -278,8 +291,11 @@ async fn a_loss_under_the_living_connection_is_found_though_no_message_arrives()
             tokio::time::sleep(Duration::from_secs(20)).await;
             // The topic was re-created, or the broker lost the end of its log.
             scene.sink.queue.truncate(left);
+            // The check is due after a minute.
+            tokio::time::sleep(Duration::from_secs(50)).await;
+            assert_eq!(scene.run.gauge.condition().state, RunState::Blocked);
         };
-        let (exit, ()) = tokio::join!(scene.play_for(200), loss);
+        let (exit, ()) = tokio::join!(scene.play_for(110), loss);
         match exit {
             PartitionExit::TargetRewound { checkpoint, lost: 30 } => assert_eq!(checkpoint.source_next, 70),
             PartitionExit::Fault(Fault::TargetLost { .. }) => assert_eq!(left, 0),

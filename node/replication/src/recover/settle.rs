@@ -70,14 +70,16 @@ impl InFlightWait {
 /// A queue that ends before `expected`, an acknowledged offset, has lost messages. But if the target answers over the
 /// connection that acknowledged them (`must_show`), they are probably just not readable yet. In this case it waits up
 /// to the retry timeout. If they are still missing then, although the target reports that everything is readable, they
-/// count as lost.
+/// count as lost. `report` gets the reason once they are overdue.
 pub(crate) async fn wait_until_readable<K: Sink>(
     sink: &K,
     expected: i64,
     must_show: bool,
     settings: &ReplicateSettings,
+    report: impl FnOnce(&RequestError),
 ) -> Result<i64, RequestError> {
     let began = Instant::now();
+    let mut report = Some(report);
     let mut stored = None;
     let mut before = None;
     let mut shown_before = false;
@@ -100,18 +102,24 @@ pub(crate) async fn wait_until_readable<K: Sink>(
             return Ok(end);
         }
         if is_over {
-            let missing = if end < expected {
-                format!("its queue ends at {end}, and copies up to {expected} were acknowledged")
-            } else {
-                format!("its queue ends at {end}, and its log goes on")
-            };
-            let why = format!("the target does not show what it has stored: {missing}");
-            return Err(RequestError::new(ErrorCode::Busy, why));
+            return Err(not_shown(end, expected));
+        }
+        if let Some(report) = report.take_if(|_| must_show && waited_enough && end < expected) {
+            report(&not_shown(end, expected));
         }
         shown_before = shown;
         before = Some(end);
         sleep(settings.settle_poll).await;
     }
+}
+
+fn not_shown(end: i64, expected: i64) -> RequestError {
+    let missing = if end < expected {
+        format!("its queue ends at {end}, and copies up to {expected} were acknowledged")
+    } else {
+        format!("its queue ends at {end}, and its log goes on")
+    };
+    RequestError::new(ErrorCode::Busy, format!("the target does not show what it has stored: {missing}"))
 }
 
 #[cfg(test)]
@@ -126,7 +134,7 @@ mod tests {
         sink.queue.show_later(Duration::from_millis(1_500));
         sink.append_foreign(2);
         sink.defer();
-        let end = wait_until_readable(&sink, 0, false, &ReplicateSettings::default()).await;
+        let end = wait_until_readable(&sink, 0, false, &ReplicateSettings::default(), |_| ()).await;
         assert_eq!(end, Ok(5), "the messages are dispatched from the beginning");
     }
 }
