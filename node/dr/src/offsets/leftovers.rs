@@ -111,18 +111,19 @@ async fn first_recent(client: &Client, queue: &Queue) -> Result<i64, Error> {
     client.offset_at(queue, now.saturating_sub(NOTICED_WITHIN)).await
 }
 
-/// Like [`clamp_offsets`], for those of some topics that the primary lacks. Its producers would soon hide their old
+/// Like [`clamp_offsets`], for those of some topics that an instance lacks. New messages would soon hide their old
 /// offsets.
 pub(crate) async fn clamp_missing(
     instances: &Arc<ClientPool>,
     link: &Link,
+    at: &Name,
     mut topics: BTreeSet<String>,
 ) -> Result<(), RequestError> {
     if !topics.is_empty() {
-        let (client, _) = client_with_masters(instances, &link.primary).await?;
+        let (client, _) = client_with_masters(instances, at).await?;
         client.topics().await?.iter().for_each(|topic| _ = topics.remove(topic));
     }
-    clamp_offsets(instances, link, &link.primary, &topics, Loss::Possible).await
+    clamp_offsets(instances, link, at, &topics, Loss::Possible).await
 }
 
 fn unless_refused<T: Default>(result: Result<T, Error>) -> Result<T, Error> {

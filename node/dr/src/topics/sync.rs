@@ -24,6 +24,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
+use futures::future::join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::links::board::{Findings, LinkBoard};
@@ -159,9 +160,12 @@ async fn follow<P: Proposer>(
     let mut findings = Findings::default();
     // First, so that a lost source delays neither these nor the search at the primary.
     let pending = Vec::from_iter(proposer.view().pending_topics(link));
-    let topics =
-        pending.iter().map(|found| proposer.view().topic_at(link, &found.topic, &link.primary).topic).collect();
-    let _tried = timeout(INTERVAL, clamp_missing(instances, link, topics)).await;
+    // A standby can become the primary before its comparison.
+    let clamps = link.ends().into_iter().filter(|at| **at == link.primary || !link.undecided).map(|at| {
+        let topics = pending.iter().map(|found| proposer.view().topic_at(link, &found.topic, at).topic);
+        clamp_missing(instances, link, at, topics.collect())
+    });
+    let _tried = timeout(INTERVAL, join_all(clamps)).await;
     give_streams(proposer, link, pending, refused, &mut findings).await;
     let back = proposer.view().topics_without_reverse_stream(link);
     give_streams(proposer, link, back, refused, &mut findings).await;
