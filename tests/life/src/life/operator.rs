@@ -176,8 +176,10 @@ impl Life {
                 let mut brokers = BROKERS.iter().zip(self.instances[link.primary].brokers);
                 let is_in_vain = ["giving", "opening"].contains(&text(&link.view["operation"]["step"]))
                     && brokers.any(|(name, state)| state == BrokerState::Retired && waits_for.contains(name));
+                let is_deleted =
+                    |topic: &&str| !self.topics.contains(topic) && waits_for.contains(&format!("{topic} has no route"));
                 let causes = ["could not take over", "has lost", "check brokerPermission"];
-                (is_in_vain || causes.iter().any(|cause| waits_for.contains(cause)))
+                (is_in_vain || TOPICS.iter().any(is_deleted) || causes.iter().any(|cause| waits_for.contains(cause)))
                     && self.api.post(&format!("links/{}:abort", link.name)).await.is_ok()
             }
             ["link", "divergence", ..] => self.decide(false).await?,
