@@ -287,7 +287,9 @@ pub async fn look(
     let mut comparison = look_again(ends, scope, &mut compared, translator, pops.as_deref_mut()).await?;
     if comparison.missing.is_empty() && unstarted::add_offsets(ends, scope, &mut compared) {
         compared.due = DueGroups::default();
+        let before = comparison;
         comparison = look_again(ends, scope, &mut compared, translator, pops).await?;
+        unstarted::drop_unplaced(&mut comparison, &before);
     }
     compared.source.groups.retain(|group, _| !compared.deleted.names.contains(group));
     Ok(Comparison { at_source: compared.source.groups, ..comparison })

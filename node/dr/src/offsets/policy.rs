@@ -113,6 +113,17 @@ pub(super) fn judge(
     judgement
 }
 
+/// Gives a group that has stayed at the standby the offset 0 in queues that it has begun at neither instance, if they
+/// had messages before the first copy. Once those have expired, its consumers would start at the end.
+pub(super) fn place_at_start(look: &GroupLook) -> Option<Judgement> {
+    let is_unstarted = |at: &&TargetOffsets| {
+        at.found.is_none() && at.wanted > 0 && at.consumed.iter().map(|(_, next)| *next).max() == Some(0)
+    };
+    let unstarted = look.standings.iter().filter(is_unstarted);
+    let due = Vec::from_iter(unstarted.map(|at| (TargetOffsets { wanted: 0, ..at.clone() }, Some(0))));
+    (look.is_present && !due.is_empty()).then(|| Judgement { due, ..Judgement::default() })
+}
+
 /// True if writing `offset` advances a queue in which no consumer has committed since the link last wrote.
 pub(super) fn advances_own(found: Option<i64>, written: Option<WrittenOffset>, offset: i64) -> bool {
     found.is_none_or(|found| found < offset && written.is_some_and(|written| written.explains(found)))
@@ -170,12 +181,15 @@ pub(super) fn first_homes(
     let is_inherited = |look: &GroupLook| link.is_closed(target) && (link.owns_standby() || continues(look));
     let home = |look: &GroupLook| if look.is_present && !is_inherited(look) { target } else { source };
     // Whoever reads a further topic at the standby under the name of such a group is rehearsing.
-    let is_at_primary = |group: &String| {
-        let others = link.homes.range(GroupTopic { group: group.clone(), topic: String::new() }..);
-        others.take_while(|(other, _)| other.group == *group).map(|(_, home)| home == target).min() == Some(true)
-    };
-    let home = |group, look| if link.is_closed(source) && is_at_primary(group) { target } else { home(look) };
+    let home =
+        |group, look| if link.is_closed(source) && is_only_at(link, group, target) { target } else { home(look) };
     new.map(|(place, look)| (place.clone(), home(&place.group, look).clone())).collect()
+}
+
+/// True if the link knows a group, and this instance is its home in every topic.
+pub(super) fn is_only_at(link: &Link, group: &str, at: &Name) -> bool {
+    let homes = link.homes.range(GroupTopic { group: group.to_owned(), topic: String::new() }..);
+    homes.take_while(|(place, _)| place.group == group).map(|(_, home)| home == at).min() == Some(true)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ use crate::offsets::groups::{Compared, look_again};
 use crate::offsets::groups::{Ends, Scope, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::{End, IdleGroups};
 use crate::offsets::leftovers::{Loss, try_clamp};
-use crate::offsets::policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now};
+use crate::offsets::policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now, place_at_start};
 use crate::offsets::pops::Pops;
 use crate::offsets::shared_queues::SharedQueues;
 use crate::offsets::stream_groups::{StreamGroups, named_at};
@@ -252,7 +252,12 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         for (place, look) in looks {
             let why = match link.homes.get(place).or_else(|| new.get(place)) {
                 // Synced in the other direction.
-                Some(home) if home == target && self.link.copies_both_ways() => continue,
+                Some(home) if home == target && self.link.copies_both_ways() => {
+                    if let Some(judgement) = place_at_start(look).filter(|_| link.is_closed(target)) {
+                        due.entry(&place.group).or_default().push((place, judgement, None));
+                    }
+                    continue;
+                }
                 Some(home) if home == target => {
                     format!("its consumers move it at {target}, or did: it is left alone there")
                 }

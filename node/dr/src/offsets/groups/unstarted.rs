@@ -1,10 +1,13 @@
 //! Finds queues that a group has not begun at the primary, although somebody has consumed their copies in its name.
 
+use std::collections::BTreeSet;
+
 use causeway_core::link::GroupTopic;
 use causeway_core::partition::Partition;
 use causeway_replication::overlap::open_partitions;
 
-use super::{Compared, Ends, Scope, TopicQueue};
+use super::{Compared, Comparison, Ends, Scope, TopicQueue};
+use crate::offsets::policy::is_only_at;
 
 /// Gives the group the offset 0 in these queues, so that a comparison includes them. Returns true if there are any.
 pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, target, .. }: &mut Compared) -> bool {
@@ -17,7 +20,8 @@ pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, tar
         // A group can lose all its offsets with a topic.
         let is_known = |full: &str| {
             ends.source_names.own(full).zip(stream.link.as_ref()).is_some_and(|(group, member)| {
-                link.homes.get(&GroupTopic { group, topic: member.topic.clone() }) == Some(from)
+                let place = GroupTopic { group, topic: member.topic.clone() };
+                link.homes.get(&place).map_or_else(|| is_only_at(link, &place.group, from), |home| home == from)
             })
         };
         for (id, partition) in open_partitions(view, stream).filter(|(_, partition)| has_messages(partition)) {
@@ -40,4 +44,13 @@ pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, tar
         source.groups.entry(group).or_default().insert(place, 0);
     }
     has_any
+}
+
+/// Drops target queues without an offset that only the added offsets have brought in. The sync writes none there.
+pub(super) fn drop_unplaced(comparison: &mut Comparison, before: &Comparison) {
+    for (place, look) in &mut comparison.groups {
+        let synced = before.groups.get(place).into_iter().flat_map(|look| &look.standings);
+        let synced = BTreeSet::from_iter(synced.map(|standing| &standing.place));
+        look.standings.retain(|standing| standing.found.is_some() || synced.contains(&standing.place));
+    }
 }
