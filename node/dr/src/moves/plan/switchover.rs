@@ -88,12 +88,16 @@ pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -
 }
 
 /// Reason why it has to wait for all producers.
-pub(crate) fn reason_to_wait(Facts { link, instances, .. }: &Facts<'_>) -> Option<String> {
+pub(crate) fn reason_to_wait(Facts { link, instances, node, .. }: &Facts<'_>) -> Option<String> {
+    // Their queues at the standby are not known yet, and may differ.
+    let unfollowed = instances.primary.known().into_iter().flat_map(|primary| &primary.unfollowed);
+    let new = Vec::from_iter(unfollowed.filter(|topic| !node.topics.left_out.contains_key(*topic)));
+    let new = (!new.is_empty()).then(|| format!("these topics are not followed yet: {}", named(new)));
     let resharded = instances.proof.known().map(|proof| &proof.resharded).filter(|topics| !topics.is_empty());
     let resharded =
         resharded.map(|topics| format!("these topics have other queues at {}: {}", link.standby(), named(topics)));
     let unknown = instances.clients.failure().map(ToString::to_string);
-    instances.clients.known().and_then(|clients| clients.reason_to_wait(link)).or(unknown).or(resharded)
+    instances.clients.known().and_then(|clients| clients.reason_to_wait(link)).or(unknown).or(resharded).or(new)
 }
 
 /// True if nothing is known to stay behind.
