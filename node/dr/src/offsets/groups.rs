@@ -14,6 +14,7 @@ mod due;
 mod expired;
 mod queues;
 mod tables;
+mod unfed;
 mod unstarted;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -354,6 +355,11 @@ pub(super) async fn look_again(
         selected.values().flat_map(|offsets| offsets.keys()).map(|place| place.topic.as_str()).collect();
     let mut queues = all.unwrap_or_else(|| Queues::new(ends, scope, |topic| only.is_none() || topics.contains(topic)));
     queues.leave_out(&missing_sources, &missing_targets);
+    let completed = Vec::from_iter(selected.iter().filter_map(|(group, committed)| {
+        let present = target.groups.get(&ends.target_names.full(group));
+        Some((group.clone(), queues.with_refilled(committed, present)?))
+    }));
+    selected.extend(completed.iter().map(|(group, offsets)| (group.clone(), offsets)));
     // Groups that pop have committed more than they have consumed.
     let popped = selected
         .iter()

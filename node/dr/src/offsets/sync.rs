@@ -270,6 +270,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                     };
                     let judgement = judge(&place.group, look, &memory.noted, written, self.link.copies_both_ways());
                     tracing::trace!(link = %link.spec.name, %target, place.group, ?look, "a group is compared");
+                    if judgement.is_ahead && comparison.only.is_none() {
+                        self.forget_way_back(&mut memory.translator, &place.topic);
+                    }
                     if !look.standings.iter().all(TargetOffsets::is_settled) {
                         memory.compared.due.add([place.group.clone()]);
                     }

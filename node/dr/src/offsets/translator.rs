@@ -62,6 +62,11 @@ impl OffsetTranslator {
         self.0.get(id)?.next_original(consumed)
     }
 
+    /// Has the offsets of these partitions translated anew.
+    pub(super) fn forget<'a>(&mut self, partitions: impl Iterator<Item = &'a PartitionId>) {
+        partitions.for_each(|id| _ = self.0.remove(id));
+    }
+
     /// Translates offsets. If these are those of all groups, it drops what is not asked for.
     pub(super) async fn answer(
         &mut self,

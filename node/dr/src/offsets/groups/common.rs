@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use causeway_core::overlap::Span;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
-use causeway_replication::overlap::open_partitions;
+use causeway_runtime::queue_life::can_be_consumed;
 
 use super::{Offsets, TargetOffsets, TopicQueue};
 
@@ -15,10 +16,12 @@ use super::{Offsets, TargetOffsets, TopicQueue};
 pub(super) struct Common<'a>(BTreeMap<TopicQueue, BTreeMap<TopicQueue, Vec<&'a Span>>>);
 
 impl<'a> Common<'a> {
-    pub(super) fn new(view: &'a State, streams: impl Iterator<Item = &'a Stream>) -> Self {
+    /// `masters` are the brokers of the source. A removed queue counts: the target still has its messages.
+    pub(super) fn new(view: &'a State, streams: impl Iterator<Item = &'a Stream>, masters: &[Arc<str>]) -> Self {
         let mut common = Self(BTreeMap::new());
         for stream in streams {
-            for (id, partition) in open_partitions(view, stream) {
+            for (id, partition) in view.partitions_of(stream.id).filter(|(id, part)| can_be_consumed(id, part, masters))
+            {
                 let spans = partition.overlap().map_or(&[][..], |overlap| &overlap.spans);
                 for spans in spans.chunk_by(|one, other| one.queue == other.queue) {
                     let Some(first) = spans.first() else { continue };

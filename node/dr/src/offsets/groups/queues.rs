@@ -14,7 +14,7 @@ use causeway_runtime::queue_life::can_be_consumed;
 
 use super::common::Common;
 use super::tables::Missing;
-use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TargetOffsets, TopicQueue, stand};
+use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TargetOffsets, TopicQueue, stand, unfed};
 use crate::offsets::translator::{Found, OffsetTranslator, Question, Wanted};
 use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
 
@@ -25,6 +25,9 @@ pub(super) struct Queues<'a> {
     retired: BTreeMap<TopicQueue, Retired>,
     ways_back: WaysBack<'a>,
     common: Common<'a>,
+    unfed: BTreeMap<TopicQueue, &'a str>,
+    /// Source and target queues, by source topic, where a refill has brought a queue's very first message again.
+    refilled: BTreeMap<String, Vec<(TopicQueue, TopicQueue)>>,
     owns_standby: bool,
     /// True if the link was created over topics that applications may have used at its target.
     has_adopted: bool,
@@ -56,15 +59,37 @@ impl<'a> Queues<'a> {
             .view
             .selected_streams_from(scope.link, scope.way.0)
             .filter(|stream| has_topic(&stream.spec.source.topic));
-        let common = Common::new(scope.view, streams);
+        let streams = Vec::from_iter(streams);
+        let unfed = unfed::queues(ends, scope, &streams);
+        parts.extend(unfed.keys().map(|place| (place.clone(), Vec::new())));
+        let common = Common::new(scope.view, streams.into_iter(), &ends.source_brokers);
+        let mut refilled: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut by_source: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (place, parts) in &parts {
+            for Part { source, partition, .. } in parts.iter().filter(|_| scope.link.is_closed(scope.way.1)) {
+                if partition.overlap().is_some_and(|overlap| overlap.target_end > 0 && overlap.holds(0) == Some(false))
+                {
+                    refilled.entry(source.topic.clone()).or_default().push((source.clone(), place.clone()));
+                }
+            }
             for source in BTreeSet::from_iter(sources(parts, ways_back.get(place)).chain(common.sources(place))) {
                 by_source.entry(source.clone()).or_insert_with(|| Vec::with_capacity(1)).push(place.clone());
             }
         }
         let has_adopted = scope.link.extensions.compares_topics && !scope.link.owns_standby();
-        Self { parts, retired, ways_back, common, owns_standby, has_adopted, by_source }
+        Self { parts, retired, ways_back, common, unfed, refilled, owns_standby, has_adopted, by_source }
+    }
+
+    /// A group's offsets with 0 in refilled queues that it has begun at neither instance; none if there are none.
+    /// Its consumers would start at 0 at the source, but at the end where the first messages have expired.
+    pub(super) fn with_refilled(&self, consumed: &Offsets, present: Option<&Offsets>) -> Option<Offsets> {
+        let topics = BTreeSet::from_iter(consumed.keys().map(|at| &at.topic).filter(|_| !self.refilled.is_empty()));
+        let queues = topics.into_iter().filter_map(|topic| self.refilled.get(topic)).flatten();
+        let unstarted = queues.filter(|(source, place)| {
+            !consumed.contains_key(source) && present.is_none_or(|present| !present.contains_key(place))
+        });
+        let added = Vec::from_iter(unstarted.map(|(source, _)| (source.clone(), 0)));
+        (!added.is_empty()).then(|| consumed.clone().into_iter().chain(added).collect())
     }
 
     /// Queues of the source and of the target.
@@ -109,7 +134,7 @@ impl<'a> Queues<'a> {
         let mut questions = BTreeMap::new();
         for consumed in groups {
             for (place, parts) in self.of(consumed) {
-                for (part, offset) in consumed_of(parts, self.ways_back.get(place), consumed).into_iter().flatten() {
+                for (part, offset) in consumed_of(parts, consumed) {
                     let new = || question(Wanted::Place, part.partition, &ends.target, place);
                     questions.entry(part.id).or_insert_with(new).offsets.insert(offset);
                 }
@@ -148,13 +173,20 @@ impl<'a> Queues<'a> {
             if offset.is_some() && offset < self.end_of_uncopied(place) {
                 passed = Some(Ok(self.common.last_row(place)));
             }
-            let (topic, of_parts) = match (parts.first().zip(consumed_of(parts, back, consumed)), back) {
+            let topic = match (parts.first(), back) {
                 // Its broker may no longer have the queue.
                 (_, Some(back)) if offset.is_none() && back.partition.queue.phase.is_over() => continue,
-                (Some((first, of_parts)), _) => (first.topic, of_parts),
-                (None, Some(back)) if parts.is_empty() && passed.is_some() => (back.topic, Vec::new()),
-                _ => continue,
+                (Some(first), _) => first.topic,
+                (None, Some(back)) if passed.is_some() => back.topic,
+                (None, _) => {
+                    let Some(topic) = self.unfed.get(place) else { continue };
+                    let Range { start, end } = self.common.last_row(place);
+                    let start = if self.owns_standby { BEFORE_ALL } else { start };
+                    passed = Some(Ok(start..end.max(offset.unwrap_or(0))));
+                    topic
+                }
             };
+            let of_parts = consumed_of(parts, consumed);
             let earlier = parts.iter().find_map(|part| part.partition.overlap()).filter(|_| back.is_none());
             let earlier = earlier.map_or(0..0, |overlap| {
                 if self.owns_standby { BEFORE_ALL..overlap.copies_from } else { self.common.last_row(place) }
@@ -283,13 +315,7 @@ impl Scope<'_> {
     }
 }
 
-/// Consumed offsets in the source queues that are copied into one target queue. `None` if the group has consumed none
-/// of them, nor the queue that it is copied back to; 0 for queues that it has not started.
-fn consumed_of<'a, 'b>(
-    parts: &'b [Part<'a>],
-    back: Option<&WayBack<'_>>,
-    consumed: &Offsets,
-) -> Option<Vec<(&'b Part<'a>, i64)>> {
-    let offsets = || parts.iter().map(|part| consumed.get(&part.source).copied().unwrap_or(0));
-    sources(parts, back).any(|source| consumed.contains_key(source)).then(|| parts.iter().zip(offsets()).collect())
+/// Consumed offsets in the source queues that are copied into one target queue; 0 where the group has not started.
+fn consumed_of<'a, 'b>(parts: &'b [Part<'a>], consumed: &Offsets) -> Vec<(&'b Part<'a>, i64)> {
+    parts.iter().map(|part| (part, consumed.get(&part.source).copied().unwrap_or(0))).collect()
 }

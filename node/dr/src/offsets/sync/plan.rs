@@ -23,7 +23,7 @@ use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue, restar
 use crate::offsets::idle_groups::End;
 use crate::offsets::leftovers::NOTICED_WITHIN;
 use crate::offsets::policy::Judgement;
-use crate::offsets::translator::is_removed;
+use crate::offsets::translator::{OffsetTranslator, is_removed};
 use crate::offsets::written::written;
 
 /// Result for a group in a topic.
@@ -145,6 +145,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
         }
         deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
+    }
+
+    /// For a group that is ahead at the standby. The copies that showed this may have expired, and `follow-group`
+    /// cannot correct what only this node remembers.
+    pub(super) fn forget_way_back(&self, translator: &mut OffsetTranslator, topic: &str) {
+        if self.link.is_closed(self.way.1) {
+            let streams = self.view.streams_reading(&self.view.topic_at(self.link, topic, self.way.1));
+            translator.forget(streams.iter().flat_map(|stream| self.view.partitions_of(stream.id)).map(|(id, _)| id));
+        }
     }
 
     /// Shortens a step that would mislead other links, or pass a delayed message that a failover has delivered.
