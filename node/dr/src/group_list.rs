@@ -51,13 +51,24 @@ pub struct Groups {
     pub skips: Result<SkipsByGroup, RequestError>,
     /// Reason why a group may skip more: some of its offsets could not be translated.
     pub untranslated: Option<RequestError>,
+    /// Unconsumed messages that only the standby has, of groups that seem to be at the primary. One that has got no
+    /// message since it moved leaves no trace of that, and may be at the standby.
+    pub only_at_standby: BTreeMap<String, u64>,
 }
 
 /// All groups whose offsets are synced by a link. If brokers or an instance do not answer, the committed record of the
 /// written offsets has to do for their queues.
 pub async fn groups(context: &Context, link: &Link) -> Result<GroupList, RequestError> {
     expect_kept(link)?;
-    let mut list = compare(context, link).await?.list;
+    let Groups { mut list, only_at_standby, .. } = compare(context, link).await?;
+    for group in list.items.iter_mut().filter(|group| group.why.is_none()) {
+        group.why = only_at_standby.get(&group.name).map(|count| {
+            let (standby, messages) = (link.standby(), counted(*count, "message"));
+            format!(
+                "only {standby} still has {messages} of its backlog: if it consumes there, let it finish them first"
+            )
+        });
+    }
     let has_stayed = |group: &&mut GroupView| {
         link.copies_both_ways() && group.home.as_ref().is_some_and(|home| link.is_closed(home)) && group.why.is_none()
     };
@@ -84,7 +95,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     let ways = link.copy_directions();
     let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
     let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
-    let mut deleted = BTreeSet::new();
+    let (mut deleted, mut only_at_standby) = (BTreeSet::new(), BTreeMap::<String, u64>::new());
     for (way, compared) in ways.into_iter().zip(compared) {
         if *way.0 == link.primary && link.spec.direction == Direction::OneWay {
             skips = match (&compared, &standby) {
@@ -137,7 +148,14 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
             let known = groups.entry(place.group).or_default();
             known.recorded = known.recorded.saturating_add(queues);
         }
-        for (place, look) in comparison.groups.into_iter().filter(|(place, _)| is_synced(place)) {
+        for (place, look) in comparison.groups {
+            if !is_synced(&place) {
+                if link.is_closed(way.0) && look.expired > 0 && ahead(&look) == 0 {
+                    let count = only_at_standby.entry(place.group).or_default();
+                    *count = count.saturating_add(look.expired);
+                }
+                continue;
+            }
             let known = groups.entry(place.group).or_default();
             if link.is_closed(way.0) {
                 known.ahead = known.ahead.saturating_add(ahead(&look));
@@ -159,7 +177,8 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
         GroupView { skipped_messages: skipped.filter(|_| is_counted), ..shown(link, name, known, (&remarks, &missing)) }
     });
     let list = GroupList { items: items.collect(), next: None, missing, deleted };
-    Ok(Groups { list, skips, untranslated: untranslated.map(|why| RequestError::new(ErrorCode::GroupNotSynced, why)) })
+    let untranslated = untranslated.map(|why| RequestError::new(ErrorCode::GroupNotSynced, why));
+    Ok(Groups { list, skips, untranslated, only_at_standby })
 }
 
 /// Number of messages that a group has passed at the target and not at the source.

@@ -84,7 +84,7 @@ pub(crate) fn sound(view: &State) -> Facts<'_> {
         proof: Known(Proof { probed: 1, ..Proof::default() }),
         settings: Known(Vec::new()),
         users: Known(Admission::default()),
-        groups: Known(Groups { list, skips: Ok(SkipsByGroup::new()), untranslated: None }),
+        groups: Known(Groups { list, skips: Ok(SkipsByGroup::new()), untranslated: None, only_at_standby: [].into() }),
         clients: Known(Default::default()),
         delayed: Known(Waiting { messages: Some(0), obstacle: None }),
         ..InstanceFacts::default()
