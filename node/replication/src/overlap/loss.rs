@@ -4,7 +4,7 @@
 //! or that a comparison found there. The checkpoints of both directions tell how far each queue must reach for that.
 
 use causeway_core::fault::{Fault, Resolution};
-use causeway_core::ids::StreamId;
+use causeway_core::ids::{Incarnation, StreamId};
 use causeway_core::name::Name;
 use causeway_core::overlap::Overlap;
 use causeway_core::partition::{Partition, ResolvedFault};
@@ -41,9 +41,9 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
         stream.spec.target.instance == *at && view.link_of_stream(stream).is_some_and(|link| !link.may_fill(at));
     open_partitions(view, stream).filter_map(move |(id, partition)| {
         let (checkpoint, is_lost) = (partition.checkpoint.as_ref(), shows_loss(view, stream, partition, at));
-        // A comparison needs all queues, also empty ones. So does a topic for delayed messages, which has no way back.
-        let is_delay_target = stream.keeps_delayed() && stream.spec.target.instance == *at;
-        if checkpoint.is_none() && stream.comparing_since().is_none() && !is_delay_target {
+        // A comparison needs all queues, also empty ones. And no partition can begin without its target queue.
+        let is_needed = stream.spec.target.instance == *at && (stream.keeps_delayed() || !may_be_removed);
+        if checkpoint.is_none() && stream.comparing_since().is_none() && !is_needed {
             return None;
         }
         let (topic, queue, end, fingerprint) = if stream.spec.source.instance == *at {
@@ -63,6 +63,9 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
             .map_or(0, |copy| copy.target_offset.saturating_add(1));
         // A stopped partition does not miss its copies.
         let end = if partition.fault.is_some() { end.max(copied_to) } else { end };
+        // Nor does a restarted one, until it has made a new copy.
+        let is_restarted = is_needed && copied_to == 0 && partition.source_incarnation != Incarnation::default();
+        let end = checkpoint.filter(|_| is_restarted).map_or(end, |done| end.max(done.target_next));
         Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost, may_be_removed })
     })
 }
