@@ -153,7 +153,13 @@ pub(super) async fn expect_shape(app: &AppState, spec: &LinkSpec) -> Result<(), 
     }
     let listed =
         timeout(LIST_TIMEOUT, topics::look(&app.context.instances, &view, spec, (&spec.source, &spec.target))).await;
-    let selected = listed.ok().and_then(Result::ok).map(|topics| topics.selected).unwrap_or_default();
+    // Other links know topics of a source that does not answer.
+    let known = || {
+        let topics = view.links.values().flat_map(|other| view.topics_of_link(other));
+        let found = topics.filter(|topic| spec.selects(topic)).map(|topic| view.found_topic(&link, topic));
+        found.filter(|found| !view.links_at(&found.source).is_empty()).collect()
+    };
+    let selected = listed.ok().and_then(Result::ok).map_or_else(known, |topics| topics.selected);
     let mut new =
         selected.iter().filter(|found| view.links_at(&found.source).iter().all(|(other, _)| other.id != link.id));
     new.find_map(|found| view.conflict(&link, found)).map_or(Ok(()), |conflict| Err(Refusal::from(conflict).into()))
