@@ -199,7 +199,9 @@ impl Life {
         let (mut running, mut own) = (self.consumer(group).wire.take(), self.new_wire());
         let arrival = self.consumer(group).arrival.take();
         let got = self.poll(running.as_mut().unwrap_or(&mut own), (group, home), most, arrival).await;
-        self.begin_topics(group, home);
+        if !self.running(home).is_empty() {
+            self.begin_topics(group, home);
+        }
         self.consumer(group).wire = running;
         if !got.is_empty() {
             self.consumer(group).is_new_here = false;
