@@ -228,11 +228,11 @@ impl State {
             // A comparison that is under way has read the old position.
             self.compare(id.stream, at);
         }
-        let reads_standby = |stream: &Stream| {
-            self.links_at(&stream.spec.source).iter().any(|(link, _)| link.is_closed(&stream.spec.source.instance))
-        };
+
         let is_restart = matches!(resolution, Resolution::Restart { .. });
-        if has_lost_overlap || is_restart && self.stream_by_id(id.stream).is_some_and(reads_standby) {
+        if has_lost_overlap
+            || is_restart && self.stream_by_id(id.stream).is_some_and(|stream| self.gets_back(&stream.spec.source))
+        {
             // It does not know which of the messages that come back to its source are at the target already.
             self.compare_if_fed(id.stream, |spec| &spec.source, at);
         }

@@ -197,11 +197,13 @@ impl State {
                     && (other.comparing_since().is_some() || is_paused || keeps_own)
             })
         };
+        // A failover can stop a stream that has gone back for lost copies.
+        let is_to_primary = !own.may_fill(&stream.spec.target.instance);
         let others = self.streams_using(&stream.spec.target).into_iter().filter(may_hold);
         for other in Vec::from_iter(others.map(|other| other.id)) {
             self.compare(other, at);
         }
-        if self.partitions_of(id).any(|(_, partition)| partition.lacking() > 0) {
+        if self.partitions_of(id).any(|(_, part)| part.lacking() > 0 || is_to_primary && part.rewinds > 0) {
             self.compare_onward(id, at);
         }
     }
@@ -239,6 +241,13 @@ impl State {
             // New copies would hide the loss from the refill that follows the move.
             self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
         }
+    }
+
+    /// True if lost messages can return to a topic: it is at a standby, or a stream has gone back to copy them again.
+    pub(super) fn gets_back(&self, topic: &Endpoint) -> bool {
+        let mut writers = self.streams_using(topic).into_iter().filter(|stream| stream.spec.target == *topic);
+        self.links_at(topic).iter().any(|(link, _)| link.is_closed(&topic.instance))
+            || writers.any(|stream| self.partitions_of(stream.id).any(|(_, partition)| partition.rewinds > 0))
     }
 
     /// Compares a stream if another link writes to one of its ends, and so can bring what that lacks. True if it does.
