@@ -144,7 +144,7 @@ extensions! {
         702 => was_unlinked: bool,
         /// The instance that has taken its place in links.
         703 => replaced_by: Option<Name>,
-        /// Brokers that deleted links have used. The next link waits for them, to find their copies.
+        /// Brokers that deleted links have used. The next link waits for them, to compare their messages.
         801 => unlinked_brokers: BTreeSet<String>,
     }
 }

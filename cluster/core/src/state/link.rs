@@ -73,9 +73,12 @@ impl State {
             return Err(Refusal::LimitReached { what: Limit::Links, maximum: MAXIMUM_LINKS });
         }
         let mut link = self.new_link(LinkId(entry.index), spec, entry.first_version(), entry.at);
-        if let Some(target) = self.instances.get_mut(&spec.target).filter(|_| link.extensions.compares_topics) {
-            let awaited = std::mem::take(&mut target.extensions.unlinked_brokers);
-            link.extensions.brokers.extend((!awaited.is_empty()).then(|| (spec.target.clone(), awaited)));
+        for at in spec.instances() {
+            let Some(instance) = self.instances.get_mut(at).filter(|_| link.extensions.compares_topics) else {
+                continue;
+            };
+            let awaited = std::mem::take(&mut instance.extensions.unlinked_brokers);
+            link.extensions.brokers.extend((!awaited.is_empty()).then(|| (at.clone(), awaited)));
         }
         self.links.insert(spec.name.clone(), link.clone());
         self.prefer_configured(&link, entry);
