@@ -433,6 +433,12 @@ impl BrokerCheck<'_> {
                 // The check of another stream or node was faster.
                 return Ok(());
             }
+            // No retry frees the name of a known broker.
+            let stays =
+                |name: &String| self.instance.brokers.contains_key(name) && brokers.iter().all(|it| it.from != *name);
+            if let Some(RenamedBroker { from, to, .. }) = brokers.iter().find(|broker| stays(&broker.to)) {
+                return Err(self.same_store(to, from));
+            }
             let why = format!("brokers of instance {name} have other names, which is not recorded: {refusal}");
             return Err(RequestError { code: ErrorCode::OtherBroker, why });
         }
