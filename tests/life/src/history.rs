@@ -127,6 +127,20 @@ impl History {
         });
         Self { setup, steps: steps.collect() }
     }
+
+    /// Draws a history from the steps of others. Half of its steps are ones that follow the previous act there.
+    pub(crate) fn draw_like(seed: u64, others: &[Self]) -> Self {
+        let mut random = Random::new(seed);
+        let setup = Setup { seed, ..random.pick(&Vec::from_iter(others)).unwrap().setup.clone() };
+        let (all, mut steps) = (Vec::from_iter(others.iter().flat_map(|other| &other.steps)), Vec::<Step>::new());
+        for _ in 0..random.within(7..12) {
+            let pairs = others.iter().flat_map(|other| other.steps.windows(2));
+            let sequels = pairs.filter(|pair| steps.last().is_some_and(|last| last.act == pair[0].act));
+            let sequel = random.pick(&Vec::from_iter(sequels.map(|pair| &pair[1]))).filter(|_| random.chance(500));
+            steps.extend(sequel.or_else(|| random.pick(&all)).cloned());
+        }
+        Self { setup, steps }
+    }
 }
 
 impl fmt::Display for Step {

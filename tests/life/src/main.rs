@@ -60,6 +60,9 @@ enum Command {
         /// Draw only these acts
         #[arg(long, value_delimiter = ',', hide_possible_values = true)]
         acts: Vec<Act>,
+        /// Draw only steps of these saved histories
+        #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["acts", "pairs"])]
+        like: Vec<PathBuf>,
         /// Then go on until each ordered pair of acts has taken place
         #[arg(long, conflicts_with = "acts")]
         pairs: bool,
@@ -130,9 +133,12 @@ struct Batch {
 fn main() -> ExitCode {
     let marks = Mutex::<Marks>::default();
     let has_passed = match Command::parse() {
-        Command::Search { first, seeds, seconds, acts, pairs, batch } => {
+        Command::Search { first, seeds, seconds, acts, like, pairs, batch } => {
             let (began, end) = (Instant::now(), first + seeds);
-            let drawn = (first..end).map(|seed| History::draw(seed, &acts));
+            let like = Vec::from_iter(like.iter().map(|file| read(file)));
+            let draw =
+                |seed| if like.is_empty() { History::draw(seed, &acts) } else { History::draw_like(seed, &like) };
+            let drawn = (first..end).map(draw);
             let aimed =
                 (end..end + PAIR_TRIES).filter(|_| pairs).map_while(|seed| marks.lock().unwrap().draw_missing(seed));
             let histories =
