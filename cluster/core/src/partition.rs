@@ -202,11 +202,17 @@ impl Partition {
         Some(u64::try_from(end.saturating_sub(next)).unwrap_or_default())
     }
 
+    /// True if copying has begun again, after a fault or in another target queue.
+    #[must_use]
+    pub fn is_restarted(&self) -> bool {
+        self.source_incarnation != Incarnation::default()
+    }
+
     /// True if offsets do not tell which messages the target lacks: one of the queues has lost messages, or copying was
     /// restarted and has no position yet.
     #[must_use]
     pub fn has_unknown_lag(&self) -> bool {
-        let is_restarted = self.checkpoint.is_none() && self.source_incarnation != Incarnation::default();
+        let is_restarted = self.checkpoint.is_none() && self.is_restarted();
         let fault = self.fault.as_ref().map(|raised| &raised.fault);
         is_restarted
             || matches!(fault, Some(Fault::SourceRolledBack { .. } | Fault::SourceDiverged { .. }))

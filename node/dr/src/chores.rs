@@ -19,7 +19,7 @@ use std::time::Duration;
 use causeway_api::bus;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::{Incarnation, LinkId, StreamId, Timestamp};
+use causeway_core::ids::{LinkId, StreamId, Timestamp};
 use causeway_core::link::{ChoreCommand, DeletedTopic, Direction, Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::partition::Partition;
@@ -278,8 +278,7 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             && suspects.iter().any(|stream| stream.created_at < started)
         {
             let is_original = |(_, partition): (_, &Partition)| {
-                partition.source_incarnation == Incarnation::default()
-                    && partition.overlap().is_none_or(|overlap| overlap.at < started)
+                !partition.is_restarted() && partition.overlap().is_none_or(|overlap| overlap.at < started)
             };
             others.retain(|stream| stream.created_at < started && self.view.partitions_of(stream.id).all(is_original));
         }

@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use causeway_core::ids::Incarnation;
 use causeway_core::link::{CopyDirection, GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
@@ -242,7 +241,7 @@ impl Part<'_> {
 /// Source offset at which a partition continued after its last restart.
 pub(super) fn restarted_at(partition: &Partition) -> Option<i64> {
     let first = partition.activations.first()?;
-    (partition.source_incarnation != Incarnation::default()).then_some(first.from)
+    partition.is_restarted().then_some(first.from)
 }
 
 /// Partitions that were copied into a target queue, and whose source queues nobody can consume any more.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use causeway_core::fault::{Fault, Resolution};
-use causeway_core::ids::Incarnation;
 use causeway_core::link::{GroupTopic, Link};
 use causeway_core::overlap::Span;
 use causeway_core::partition::Partition;
@@ -249,8 +248,11 @@ impl Counter<'_> {
 /// Readable source offsets that a partition has passed without a copy, beside those of its filter.
 fn never_copied(partition: &Partition, is_way_back: bool) -> Vec<(Range<i64>, Cause)> {
     // The way back begins after messages that came from its target.
-    let is_restarted = partition.source_incarnation != Incarnation::default();
-    let began = partition.activations.first().filter(|_| is_restarted || !is_way_back).map_or(0, |first| first.from);
+    let began = partition
+        .activations
+        .first()
+        .filter(|_| partition.is_restarted() || !is_way_back)
+        .map_or(0, |first| first.from);
     let before = match partition.start {
         StartPosition::Earliest => None,
         StartPosition::Latest => Some((began, Cause::LeftOut)),

@@ -4,7 +4,7 @@
 //! or that a comparison found there. The checkpoints of both directions tell how far each queue must reach for that.
 
 use causeway_core::fault::{Fault, Resolution};
-use causeway_core::ids::{Incarnation, StreamId};
+use causeway_core::ids::StreamId;
 use causeway_core::name::Name;
 use causeway_core::overlap::Overlap;
 use causeway_core::partition::{Partition, ResolvedFault};
@@ -64,7 +64,7 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
         // A stopped partition does not miss its copies.
         let end = if partition.fault.is_some() { end.max(copied_to) } else { end };
         // Nor does a restarted one, until it has made a new copy.
-        let is_restarted = is_needed && copied_to == 0 && partition.source_incarnation != Incarnation::default();
+        let is_restarted = is_needed && copied_to == 0 && partition.is_restarted();
         let end = checkpoint.filter(|_| is_restarted).map_or(end, |done| end.max(done.target_next));
         Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost, may_be_removed })
     })

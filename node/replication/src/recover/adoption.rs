@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::Incarnation;
 use causeway_core::provenance::Provenance;
 use causeway_core::topic::StartPosition;
 
@@ -25,8 +24,7 @@ pub(crate) async fn adopted_end<S: Queue, K: Queue>(
     job: &PartitionJob,
     range: Range<i64>,
 ) -> Result<Option<i64>, PartitionExit> {
-    let is_restarted = job.partition.source_incarnation != Incarnation::default();
-    if !job.adopts_copies || is_restarted || matches!(job.partition.start, StartPosition::Offset(_)) {
+    if !job.adopts_copies || job.partition.is_restarted() || matches!(job.partition.start, StartPosition::Offset(_)) {
         return Ok(None);
     }
     let is_earlier = |copy: &Provenance<'_>| {
