@@ -7,6 +7,7 @@ use std::sync::Arc;
 use causeway_core::link::GroupTopic;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::stream::Stream;
+use causeway_core::topic::Endpoint;
 use causeway_replication::overlap::open_partitions;
 use causeway_replication::rocketmq::TargetQueue;
 use causeway_rocketmq::Client;
@@ -14,11 +15,12 @@ use causeway_runtime::queue_life::can_be_consumed;
 
 use super::common::Common;
 use super::tables::Missing;
-use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TargetOffsets, TopicQueue, stand, unfed};
+use super::{Ends, GroupLook, Offsets, Part, Retired, Scope, TargetOffsets, TopicQueue, restarted_at, stand, unfed};
 use crate::offsets::translator::{Found, OffsetTranslator, Question, Wanted};
-use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, ways_back};
+use crate::offsets::way_back::{BEFORE_ALL, WayBack, WaysBack, has_new_target, ways_back};
 
 pub(super) struct Queues<'a> {
+    scope: &'a Scope<'a>,
     /// Partitions by the target queue that they are copied into. Queues that nothing is copied into are compared as
     /// well if they are copied back: producers may use them.
     parts: BTreeMap<TopicQueue, Vec<Part<'a>>>,
@@ -77,7 +79,7 @@ impl<'a> Queues<'a> {
             }
         }
         let has_adopted = scope.link.extensions.compares_topics && !scope.link.owns_standby();
-        Self { parts, retired, ways_back, common, unfed, refilled, owns_standby, has_adopted, by_source }
+        Self { scope, parts, retired, ways_back, common, unfed, refilled, owns_standby, has_adopted, by_source }
     }
 
     /// A group's offsets with 0 in refilled queues that it has begun at neither instance; none if there are none.
@@ -202,23 +204,27 @@ impl<'a> Queues<'a> {
                 standing.unconsumed =
                     back.and_then(|back| translator.next_original(back.id, *consumed.get(&back.copies)?));
                 self.common.hold_back(standing, consumed);
-                hold_before_comparison(standing, &of_parts);
+                hold_before_lost(standing, &of_parts, |part| self.scope.is_relayed(group, &part.source.topic));
             }
         }
         looks
     }
 }
 
-/// Keeps a group in its place while it needs messages that had expired at the source before a comparison. The target
-/// may still have them, and no span says where.
-fn hold_before_comparison(standing: &mut TargetOffsets, consumed: &[(&Part<'_>, i64)]) {
+/// Keeps a group in its place while it needs messages that the source has lost. The target may still have them, and
+/// nothing says where. They had expired before a comparison, or the group gets them at a third instance.
+fn hold_before_lost(
+    standing: &mut TargetOffsets,
+    consumed: &[(&Part<'_>, i64)],
+    is_relayed: impl Fn(&Part<'_>) -> bool,
+) {
     let Some(found) = standing.found else { return };
     let is_before = |(part, next): &(&Part<'_>, i64)| {
         part.partition.overlap().is_some_and(|overlap| {
             found < overlap.copies_from
                 && *next < overlap.compared.start
                 && overlap.spans.iter().all(|span| *next < span.source.start)
-        })
+        }) || Some(*next) <= restarted_at(part.partition) && !has_new_target(part.partition) && is_relayed(part)
     };
     if consumed.iter().any(is_before) {
         let TargetOffsets { wanted, committed, clear, reached, .. } = standing;
@@ -262,6 +268,18 @@ fn sources<'b>(parts: &'b [Part<'_>], back: Option<&'b WayBack<'_>>) -> impl Ite
 }
 
 impl Scope<'_> {
+    /// True if a group has stayed at the standby of another link, which writes its offsets in this topic of the source.
+    fn is_relayed(&self, group: &str, topic: &str) -> bool {
+        let links = self.view.links_at(&Endpoint { instance: self.way.0.clone(), topic: topic.to_owned() });
+        links.into_iter().any(|(other, topic)| {
+            let place = GroupTopic { group: group.to_owned(), topic: topic.to_owned() };
+            other.id != self.link.id
+                && other.primary == *self.way.0
+                && other.copies_both_ways()
+                && other.homes.get(&place) == Some(other.standby())
+        })
+    }
+
     /// Partitions by the target queue that they are copied into, and the retired ones. `masters` are the brokers of the
     /// source. Leaves out queues that no included partition copies into or from.
     fn parts(
