@@ -13,9 +13,10 @@ use causeway_core::ids::{LinkId, NodeId, StreamId, Timestamp};
 use causeway_core::link::{ChoreCommand, Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
+use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, SlaveReads, Stream};
-use causeway_core::topic::{Endpoint, QueueId};
+use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use causeway_replication::overlap::loss::{Expected, expected, shows_loss};
 use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
 use causeway_replication::ports::Queue as _;
@@ -319,7 +320,12 @@ impl<P: Proposer + Sync> Refilling<P> {
         });
         let ends = try_join_all(ends).await?;
         let is_through = |now: &Arc<State>| {
-            let next = |id| Some(now.partitions.get(id)?.checkpoint.as_ref()?.source_next);
+            let next = |id| match now.partitions.get(id)? {
+                Partition { checkpoint: Some(done), .. } => Some(done.source_next),
+                // It needs its target queue for a first checkpoint, also if there is nothing to copy.
+                Partition { start: StartPosition::Offset(first), .. } => Some(*first),
+                _ => None,
+            };
             // It is compared again when it continues.
             let has_stopped = |id| {
                 now.has_deadlines()
