@@ -39,6 +39,7 @@ pub mod stuck_membership;
 pub mod target_locks;
 pub mod throttles;
 pub mod topic;
+mod topic_role;
 mod topic_traffic;
 pub mod topic_type;
 pub mod view_changes;

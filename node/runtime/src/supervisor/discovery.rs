@@ -29,7 +29,7 @@ use causeway_core::run_state::{Condition, RunState};
 use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, QueueMapping, Stream};
-use causeway_core::topic::{DEAD_LETTER_PREFIX, QueueId};
+use causeway_core::topic::QueueId;
 use causeway_replication::clock;
 use causeway_replication::queue_mapping::{closed_target, map_new, partition_count, queues_wanted, scatter_new};
 use causeway_replication::request_error::RequestError;
@@ -42,15 +42,16 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::connections::{ClientPool, Purpose};
 use crate::losses::{compare_if_outdated, expect_whole_target};
 use crate::proposer::Proposer;
+use crate::queue_life;
 use crate::status::StatusBoard;
 use crate::supervisor::grpc_topic;
 use crate::supervisor::recognition::recognise;
 use crate::supervisor::same_topic::expect_two_topics;
 use crate::supervisor::schedule::Schedule;
-use crate::supervisor::topic::{TopicRole, expect_masters, settings_of, some, source_route, target_queues};
+use crate::supervisor::topic::{expect_masters, settings_of, some, source_route, target_queues};
+use crate::supervisor::topic_role::TopicRole;
 use crate::supervisor::topic_type::{PriorityTarget, expect_supported, has_priorities, keeps_numbers, map_priorities};
 use crate::supervisor::view_changes::view_changes;
-use crate::{bus_topics, queue_life};
 
 /// Changes of the committed state within this time are handled together.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -310,17 +311,10 @@ async fn find<P: Proposer>(
     let copied = has_used_target(view, stream);
     let like = (source_client, source, queues_wanted(stream.spec.mapping, queues.len()));
     let of_link = view.link_of_stream(stream);
-    let role = match of_link {
-        // Brokers refuse dead letters of their consumers if the topic is closed.
-        Some(_) if target.topic.starts_with(DEAD_LETTER_PREFIX) => TopicRole::Primary,
-        Some(_) if bus_topics::at(view, &target.instance).contains(&target.topic) => TopicRole::Primary,
-        Some(link) if link.is_closed(&target.instance) => TopicRole::Standby,
-        // The middle of a chain.
-        Some(_) if view.links_at(target).iter().any(|(other, _)| other.is_closed(&target.instance)) => {
-            TopicRole::Standby
-        }
-        None if !stream.writes_closed_topics => TopicRole::OfStream,
-        _ => TopicRole::Primary,
+    let latest = discovering.proposer.watch();
+    let role = || {
+        let view = Arc::clone(&latest.borrow());
+        TopicRole::of_target(&view, stream)
     };
     if let Some(client) = target_client.as_ref().filter(|_| !queues.is_subset(&known)) {
         expect_masters(client, target, &brokers_of_opposite(&discovering.proposer.view(), stream)).await?;
@@ -334,7 +328,7 @@ async fn find<P: Proposer>(
         Box::pin(expect_whole_target(&discovering.proposer, instances, view, stream)).await?;
     }
     let places = match &target_client {
-        Some(client) => target_queues(client, target, &target_brokers, like, (role, !copied)).await?,
+        Some(client) => target_queues(client, target, &target_brokers, like, (&role, !copied)).await?,
         None => {
             grpc_topic::expect_writable(instances, &stream.spec).await?;
             queues.clone()
@@ -389,7 +383,7 @@ async fn find<P: Proposer>(
     let creating = async {
         let Some(letters) = &stream.spec.delivery.dead_letters else { return Ok(()) };
         let client = discovering.instances.connect(&letters.instance, Purpose::Lookup).await?;
-        target_queues(&client, letters, &BTreeSet::new(), like, (TopicRole::OfStream, true)).await?;
+        target_queues(&client, letters, &BTreeSet::new(), like, (&|| TopicRole::OfStream, true)).await?;
         Ok::<_, RequestError>(())
     };
     let (added, created) = join(adding, creating).await;

@@ -28,6 +28,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{BrokerInfo, BrokerTopic, Class, Client, Permission, Queue, Route, TopicSettings};
 
+use crate::supervisor::topic_role::{CurrentRole, TopicRole};
 use crate::supervisor::topic_traffic::{lacks_types, only_type, refuses_mixed};
 
 /// Pauses between queries for the route of a new topic. Brokers register at once, but with each name server separately.
@@ -42,17 +43,6 @@ const ROUTE_PAUSES: [Duration; 6] = [
 
 /// Maximum number of broker names in an error message.
 const NAMED_BROKERS: usize = 4;
-
-/// Owner of a target topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TopicRole {
-    /// Topic of a stream. If its write permission is removed, its queues are meant to run empty.
-    OfStream,
-    /// Topic of a link, on the instance that takes producers.
-    Primary,
-    /// Topic of a link, on the standby instance.
-    Standby,
-}
 
 /// Returns the readable queues of the source topic. `brokers` are the brokers known to have queues of it.
 ///
@@ -87,12 +77,12 @@ pub async fn source_route(
 /// # Errors
 /// [`RequestError`] if the topic is missing and cannot or may not be created, if it has no writable queue, if its
 /// brokers are down, or if a request fails.
-pub async fn target_queues(
+pub(super) async fn target_queues(
     client: &Client,
     end: &Endpoint,
     brokers: &BTreeSet<&str>,
     source: (Option<&Client>, &Endpoint, usize),
-    (role, may_create): (TopicRole, bool),
+    (role, may_create): (CurrentRole<'_>, bool),
 ) -> Result<BTreeSet<QueueId>, RequestError> {
     let route = match proven_route(client, end, brokers).await? {
         Some(route) => route,
@@ -106,7 +96,7 @@ pub async fn target_queues(
         }
         None => make(client, end, source, role).await?,
     };
-    let queues = if role == TopicRole::OfStream { route.writable_queues() } else { route.write_queues() };
+    let queues = if role() == TopicRole::OfStream { route.writable_queues() } else { route.write_queues() };
     named(queues, end, "written")
 }
 
@@ -187,7 +177,7 @@ async fn make(
     client: &Client,
     end: &Endpoint,
     source: (Option<&Client>, &Endpoint, usize),
-    role: TopicRole,
+    role: CurrentRole<'_>,
 ) -> Result<Arc<Route>, RequestError> {
     let (source_client, source_end, source_queues) = source;
     let known = match source_client {
@@ -207,12 +197,22 @@ async fn make(
     })?;
     let masters = brokers.iter().filter(|broker| broker.master.is_some()).count();
     let mut settings = settings_like(&known, queues_of_copy(&known, source_queues, masters));
-    settings.permission = settings.permission.writable(role != TopicRole::Standby);
+    let is_open = || role() != TopicRole::Standby;
+    let was_open = is_open();
+    settings.permission = settings.permission.writable(was_open);
     match source_client.zip(known.first()) {
         Some((source, topic)) if settings.attributes.is_empty() && lacks_types(source, &topic.broker).await => {
             create_typed(client, end, &brokers, settings, only_type(source, source_end)).await?;
         }
         _ => create(client, end, settings).await?,
+    }
+    // A move that began meanwhile may have looked for the topic too early.
+    if is_open() != was_open {
+        for broker in brokers.iter().filter(|broker| broker.master.is_some()) {
+            let changed = client
+                .set_writable(&broker.name, std::slice::from_ref(&end.topic), !was_open, || is_open() != was_open);
+            changed.await.map_err(|error| RequestError::of(end, &error))?;
+        }
     }
     for pause in ROUTE_PAUSES {
         match client.refresh_route(&end.topic).await {
@@ -426,7 +426,7 @@ mod tests {
         let (stub, client) = pair().await;
         let look = async |brokers: &[&str], may_create| {
             let source = (Some(&client), &end(), 3);
-            let may_create = (TopicRole::OfStream, may_create);
+            let may_create: (CurrentRole<'_>, _) = (&|| TopicRole::OfStream, may_create);
             target_queues(&client, &end(), &brokers.iter().copied().collect(), source, may_create).await
         };
         let down = look(&["other"], false).await.unwrap_err();
@@ -444,8 +444,8 @@ mod tests {
     async fn what_is_kept_ready_is_closed_to_producers_and_takes_copies() {
         let (_stub, client) = pair().await;
         let none = BTreeSet::new();
-        let look = async |role| {
-            let queues = target_queues(&client, &end(), &none, (Some(&client), &end(), 3), (role, true)).await;
+        let look = async |role: TopicRole| {
+            let queues = target_queues(&client, &end(), &none, (Some(&client), &end(), 3), (&|| role, true)).await;
             (queues.map(|queues| queues.len()), client.refresh_route("orders").await.unwrap().writable_queues().len())
         };
         assert_eq!(look(TopicRole::Standby).await, (Ok(3), 0));
@@ -455,5 +455,16 @@ mod tests {
         let open = async |goes_on: bool| client.set_writable(STUB, &topics, true, || goes_on).await;
         assert_eq!([open(false).await, open(true).await, open(true).await], [Ok(0), Ok(1), Ok(0)]);
         assert_eq!(look(TopicRole::OfStream).await, (Ok(3), 3));
+    }
+
+    #[tokio::test]
+    async fn a_topic_that_is_created_during_a_move_gets_its_new_role() {
+        use TopicRole::{Primary, Standby};
+        for (before, after, writable) in [(Standby, Primary, 3), (Primary, Standby, 0)] {
+            let (stub, client) = pair().await;
+            let role = || if stub.store().own_route("orders").is_some() { after } else { before };
+            target_queues(&client, &end(), &BTreeSet::new(), (None, &end(), 3), (&role, true)).await.unwrap();
+            assert_eq!(client.refresh_route("orders").await.unwrap().writable_queues().len(), writable);
+        }
     }
 }
