@@ -401,3 +401,36 @@ async fn a_run_that_waits_for_its_target_keeps_no_other_from_its_source() {
     tokio::join!(scene.play_from(SharedConnection(scene.source.clone(), Arc::clone(&connection)), 100), other);
     assert_eq!(scene.copied(), scene.bodies(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_that_begins_again_while_its_start_is_looked_for_is_a_fault() {
+    let scene = Scene::new(3);
+    scene.source.retain_from(3);
+    let source = BeginsAgain(scene.source.clone());
+    assert_eq!(scene.play_from(source, 100).await, PartitionExit::Fault(Fault::SourceDiverged { offset: 2 }));
+    assert!(scene.copied().is_empty());
+}
+
+/// A source that has ten other messages once it has told its bounds.
+#[derive(Clone)]
+struct BeginsAgain(MemoryQueue);
+
+impl Queue for BeginsAgain {
+    async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
+        self.0.read(offset, maximum_messages, wait).await
+    }
+
+    async fn bounds(&self) -> Result<Bounds, RequestError> {
+        let before = self.0.bounds().await;
+        self.0.retain_from(0);
+        self.0.truncate(0);
+        self.0.append_all((10..20).map(message));
+        before
+    }
+}
+
+impl Source for BeginsAgain {
+    async fn offset_at(&self, timestamp: i64) -> Result<i64, RequestError> {
+        self.0.offset_at(timestamp).await
+    }
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_core::checkpoint::Checkpoint;
+use causeway_core::checkpoint::{Checkpoint, EXPIRED};
 use causeway_core::delivery::Delivery;
 use causeway_core::provenance::{Kind, ProvenanceWriter};
 use causeway_core::topic::Endpoint;
@@ -161,9 +161,11 @@ async fn first_checkpoint<S: Source, K: Sink>(
             Err(other) => return Err(other),
         }
     };
-    let (before, mut fingerprint) = (place.source_next.saturating_sub(1), None);
+    // A read in the place of an expired record could find one of a queue that has begun again meanwhile.
+    let (before, mut fingerprint) = (place.source_next.saturating_sub(1), place.follows_expired.then_some(EXPIRED));
     // It may be a damaged record that an operator has passed.
     if before >= 0
+        && fingerprint.is_none()
         && let Ok(read) = job.stop.unless_stopped(Box::pin(source.read(before, 1, Duration::ZERO))).await?
     {
         fingerprint = fingerprint_at(&read, before);

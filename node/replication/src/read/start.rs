@@ -18,6 +18,8 @@ use crate::recover::tail::CopyFinder;
 pub(crate) struct FirstPlace {
     /// First source offset to copy.
     pub(crate) source_next: i64,
+    /// True if retention has removed the message before it.
+    pub(crate) follows_expired: bool,
     /// End of the target queue, or the offset after the last existing copy.
     pub(crate) target_next: i64,
     /// Newest existing copy.
@@ -63,5 +65,6 @@ pub(crate) async fn first_place<S: Source, K: Sink>(
     };
     let last_copy = newest.map(|copy| copy.place);
     let behind = last_copy.map_or(target.maximum, |copy| copy.target_offset.saturating_add(1));
-    Ok(FirstPlace { source_next, target_next: behind, last_copy })
+    let follows_expired = (1..=bounds.minimum).contains(&source_next);
+    Ok(FirstPlace { source_next, follows_expired, target_next: behind, last_copy })
 }
