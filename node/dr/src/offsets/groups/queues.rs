@@ -222,8 +222,9 @@ fn hold_before_lost(
     let is_before = |(part, next): &(&Part<'_>, i64)| {
         part.partition.overlap().is_some_and(|overlap| {
             found < overlap.copies_from
-                && *next < overlap.compared.start
                 && overlap.spans.iter().all(|span| *next < span.source.start)
+// A queue that has begun again shows no expired messages.
+&& (*next < overlap.compared.start || *next == 0 && is_relayed(part))
         }) || Some(*next) <= restarted_at(part.partition) && !has_new_target(part.partition) && is_relayed(part)
     };
     if consumed.iter().any(is_before) {
