@@ -220,12 +220,13 @@ fn hold_before_lost(
 ) {
     let Some(found) = standing.found else { return };
     let is_before = |(part, next): &(&Part<'_>, i64)| {
-        part.partition.overlap().is_some_and(|overlap| {
-            found < overlap.copies_from
-                && overlap.spans.iter().all(|span| *next < span.source.start)
-// A queue that has begun again shows no expired messages.
-&& (*next < overlap.compared.start || *next == 0 && is_relayed(part))
-        }) || Some(*next) <= restarted_at(part.partition) && !has_new_target(part.partition) && is_relayed(part)
+        let is_before_comparison = part.partition.overlap().is_some_and(|overlap| {
+            // A queue that has begun again shows no expired messages.
+            let needs_expired = || *next < overlap.compared.start || (*next == 0 && is_relayed(part));
+            found < overlap.copies_from && overlap.spans.iter().all(|span| *next < span.source.start) && needs_expired()
+        });
+        let is_before_restart = Some(*next) <= restarted_at(part.partition) && !has_new_target(part.partition);
+        is_before_comparison || (is_before_restart && is_relayed(part))
     };
     if consumed.iter().any(is_before) {
         let TargetOffsets { wanted, committed, clear, reached, .. } = standing;
