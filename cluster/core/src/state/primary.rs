@@ -104,7 +104,9 @@ impl State {
         of_buses.chain(of_streams).any(|origin| origin.topic() == Some(topic))
     }
 
-    pub(super) fn topic_prefix(&self, instance: &Name) -> String {
+    /// Start of the full name of each topic at an instance; empty without a namespace.
+    #[must_use]
+    pub fn topic_prefix(&self, instance: &Name) -> String {
         let namespace = self.instances.get(instance).and_then(|instance| instance.spec.namespace());
         namespace.map(|namespace| format!("{namespace}%")).unwrap_or_default()
     }

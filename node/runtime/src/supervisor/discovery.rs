@@ -313,8 +313,9 @@ async fn find<P: Proposer>(
     let of_link = view.link_of_stream(stream);
     let latest = discovering.proposer.watch();
     let role = || {
-        let view = Arc::clone(&latest.borrow());
-        TopicRole::of_target(&view, stream)
+        let now = Arc::clone(&latest.borrow());
+        // The standby of a link that was deleted meanwhile stays closed.
+        TopicRole::of_target(if now.link_of_stream(stream).is_some() { &now } else { view }, stream)
     };
     if let Some(client) = target_client.as_ref().filter(|_| !queues.is_subset(&known)) {
         expect_masters(client, target, &brokers_of_opposite(&discovering.proposer.view(), stream)).await?;
