@@ -102,6 +102,9 @@ impl State {
         (link.extensions.deadline_seconds, link.extensions.unfinished, link.extensions.unopened) = (None, None, None);
         if kind == OperationKind::Failover {
             if self.links_cooperate() {
+                for broker in self.brokers_of_followers(before).into_iter().filter(|_| entry.has_deadlines()) {
+                    link.extensions.brokers.entry(before.primary.clone()).or_default().insert(broker);
+                }
                 self.lead(before, &before.primary, kind, entry);
                 link.extensions.lost_at = Some(since);
             }

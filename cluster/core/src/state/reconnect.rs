@@ -8,7 +8,7 @@
 //! Such a link keeps its standby and its topics, and gets new streams ([`refill`](super::refill)). If a spare link was
 //! configured between the two instances, that one takes over, and the other becomes the spare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Entry, State};
 use crate::ids::Timestamp;
@@ -41,6 +41,17 @@ impl State {
         followers
             .retain(|(link, standby)| self.can_follow(link, leader) && !joined.iter().any(|other| other.has(standby)));
         followers
+    }
+
+    /// Brokers of a lost primary that only the followers of its link know. They may have been away since its creation.
+    pub(super) fn brokers_of_followers(&self, leader: &Link) -> BTreeSet<String> {
+        let (at, mut brokers) = (&leader.primary, BTreeSet::new());
+        for (link, _) in
+            self.followers(leader, at, OperationKind::Failover).into_iter().filter(|(link, _)| link.has(at))
+        {
+            brokers.extend(self.brokers_of_link(link, at));
+        }
+        brokers.difference(&self.brokers_of_link(leader, at)).map(|broker| (*broker).to_owned()).collect()
     }
 
     /// Connects the followers to the other instance of `leader`.
