@@ -200,6 +200,13 @@ impl Topics {
             sends.push(self.write_in_order(&client, &topic.instance, queue, messages, compresses));
         }
         let mut results: Vec<(usize, Sent)> = join_all(sends).await.into_iter().flatten().collect();
+        if results
+            .iter()
+            .any(|(_, sent)| matches!(sent, Err(NotWritten::Failed(error)) if error.code == ErrorCode::TopicMissing))
+        {
+            // Name servers keep the route if brokers restart quickly with empty disks. The caller sends again.
+            let _tried_with_next_send = create_missing(&client, &topic.topic, options.queues).await;
+        }
         results.sort_unstable_by_key(|(number, _)| *number);
         results.into_iter().map(|(_, written)| written).collect()
     }
@@ -375,11 +382,18 @@ impl Drop for Sender {
     }
 }
 
-async fn route(client: &Client, topic: &str, queues: u32) -> Result<Arc<Route>, Error> {
-    let mut route = client.route(topic).await;
-    if matches!(route, Err(Error::TopicMissing { .. })) && client.topic_settings(topic).await?.is_none() {
+async fn create_missing(client: &Client, topic: &str, queues: u32) -> Result<(), Error> {
+    if client.topic_settings(topic).await?.is_none() {
         client.create_topic(topic, &TopicSettings::with_queues(queues)).await?;
         tracing::info!(topic, "created a topic");
+    }
+    Ok(())
+}
+
+async fn route(client: &Client, topic: &str, queues: u32) -> Result<Arc<Route>, Error> {
+    let mut route = client.route(topic).await;
+    if matches!(route, Err(Error::TopicMissing { .. })) {
+        create_missing(client, topic, queues).await?;
     }
     for pause in ROUTE_PAUSES {
         if !matches!(route, Err(Error::TopicMissing { .. })) {
