@@ -251,9 +251,7 @@ fn passed(
     let bare_end = bare_ends.reduce(|one, other| Some(one?.max(other?))).flatten();
     let Some(back) = back else { return (bare_end == Some(0)).then_some(Ok(BEFORE_ALL..0)) };
     // The queue for the copies may not exist yet, or no longer.
-    let among_copies = consumed.get(&back.copies).copied();
-    let is_unplaced = !back.can_translate(among_copies.unwrap_or(0))
-        || among_copies.is_none() && back.partition.checkpoint.as_ref().is_none_or(|done| done.last_copy.is_none());
+    let is_unplaced = consumed.get(&back.copies).is_none_or(|offset| !back.can_translate(*offset));
     if !parts.is_empty() && is_unplaced && present.is_none() {
         return Some(Ok(BEFORE_ALL..back.partition.activations.first().map_or(0, |first| first.from)));
     }

@@ -227,9 +227,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             Some(known) => known,
             None if !self.is_copied_back(standing) => *clear,
             None => {
-                let topic = &place.topic;
-                let why =
-                    format!("{topic} is copied back from there: give the group its first place with follow-group");
+                let (topic, link) = (&place.topic, &self.link.spec.name);
+                let why = format!(
+                    "{topic} is copied back from there; to set the first offset: causeway link follow-group {link} {group}"
+                );
                 return Err(RequestError { code: ErrorCode::GroupNotSynced, why });
             }
         };
