@@ -1,5 +1,7 @@
 //! Findings about the links that share the topics of a link.
 
+use std::collections::BTreeSet;
+
 use causeway_core::link::{Direction, Link};
 
 use super::{Finding, any};
@@ -21,8 +23,17 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     for other in whole.neighbours(link, &link.primary).into_iter().filter(|other| is_beside(link, other)) {
         found.extend((!whole.can_follow(other, link)).then(|| Finding::LinkStays(other.spec.name.clone())));
         found.extend((!whole.can_follow(link, other)).then(|| Finding::CannotFollow(other.standby().clone())));
+        found.extend(groups_elsewhere(link, other));
     }
     found
+}
+
+/// Groups of a link that have stayed at the standby of another. Only that may still have their backlog.
+fn groups_elsewhere(link: &Link, other: &Link) -> Option<Finding> {
+    let at = Some(other.standby()).filter(|at| other.copies_both_ways() && !link.has(at))?;
+    let stayed = other.homes.iter().filter(|(place, home)| *home == at && link.homes.contains_key(*place));
+    let groups = BTreeSet::from_iter(stayed.map(|(place, _)| place.group.clone()));
+    any(groups, |groups| Finding::GroupsElsewhere(at.clone(), groups))
 }
 
 fn spare(facts: &Facts<'_>) -> Finding {

@@ -229,6 +229,12 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         LinkStays(other) => {
             format!("{} could not follow a move to {to}, and would keep copying from {from}", link(facts.asker, other))
         }
+        GroupsElsewhere(at, groups) => {
+            format!(
+                "messages that these groups would skip are not counted, because they have stayed at {at}: {}",
+                named(groups)
+            )
+        }
         CopiesFromStandby(origin) => format!(
             "producers use {origin}: the RPO covers only the way from {from}, and waiting delayed messages are not \
              copied"
@@ -267,7 +273,11 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             let show = format!("causeway stream show {}", streams.names.first()?);
             listed([show].into_iter().chain(leave_out(facts)))
         }
-        WayBackInterrupted(streams) => format!("causeway stream show {}", streams.names.first()?),
+        WayBackInterrupted(streams) => {
+            let show = format!("causeway stream show {}", streams.names.first()?);
+            let refill = || format!("if a broker of {from} no longer has the topic: causeway link refill {name}");
+            listed([show].into_iter().chain(way_back_lacks_queue(facts).then(refill)))
+        }
         QueuesEnded(_) => {
             format!("make their queues readable again, or give them up: causeway link retire-queues {name}")
         }
@@ -333,6 +343,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             "serve routes in both regions, and place a voter in a third one".to_owned()
         }
         RuleWithoutObserver => "place a voter there".to_owned(),
+        GroupsElsewhere(at, _) => format!("let them finish their backlog at {at} before they move"),
         BusesStay(_) if view.buses_follow_links() => {
             "name their topics at the source of a one-way link that copies them without a filter or transform"
                 .to_owned()
@@ -349,6 +360,19 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         | DelayedUndeliverable(..)
         | DelayedUnknown(_) => return None,
     })
+}
+
+fn all_answer(silent: &Fact<Vec<String>>) -> bool {
+    silent.known().is_some_and(Vec::is_empty)
+}
+
+/// True if all brokers answer, and yet a partition that copies to the primary cannot reach its queue.
+fn way_back_lacks_queue(Facts { link, node, instances, .. }: &Facts<'_>) -> bool {
+    let back = node.streams.iter().filter(|stream| stream.committed.spec.target.instance == link.primary);
+    let mut codes = back.flat_map(StreamSurvey::current).filter_map(|part| part.figures.as_ref()?.condition.code);
+    all_answer(&instances.silent_at_primary)
+        && all_answer(&instances.silent_at_standby)
+        && codes.any(|code| code == ErrorCode::Unreachable)
 }
 
 /// The command for topics that the primary lacks at all or some of its brokers.
@@ -376,7 +400,6 @@ fn retire_missing(facts: &Facts<'_>, stream: &StreamSurvey<'_>) -> Option<String
     let (name, queues) = (&stream.committed.spec.name, stream.current());
     let is_lost =
         facts.instances.lost_at_primary.known().is_some_and(|lost| lost.contains(&stream.committed.spec.source.topic));
-    let all_answer = |silent: &Fact<Vec<String>>| silent.known().is_some_and(Vec::is_empty);
     let missing = queues.filter(|part| match part.figures.as_ref().and_then(|now| now.condition.code) {
         Some(ErrorCode::Unreachable) => {
             let has_not_begun = part.committed.checkpoint.is_none() && all_answer(&facts.instances.silent_at_primary);

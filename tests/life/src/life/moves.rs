@@ -124,6 +124,10 @@ impl Life {
             return false;
         }
         self.accept(&plan["loss"]);
+        for warning in items(&plan["findings"]).iter().filter(|finding| finding["kind"] == "groups_elsewhere") {
+            let named = self.ledger.groups.iter_mut().filter(|(group, _)| text(&warning["message"]).contains(**group));
+            named.for_each(|(_, account)| account.excused.extend(&self.ledger.instances[link.standby].destroyed));
+        }
         self.may_miss_topics |= kinds.contains(&"topics_new");
         self.links = Links::default();
         self.read_links().await;

@@ -89,7 +89,8 @@ impl Life {
                 let due = due.entry((link.clone(), kind.clone())).or_insert(Instant::now() + REACTION);
                 if Instant::now() >= *due {
                     tracing::info!("  FINDING {kind} of {link}: {text}");
-                    *due = Instant::now() + REPETITION;
+                    // It names the command for one group at a time.
+                    *due = Instant::now() + if kind == "skips_ahead" { REACTION } else { REPETITION };
                     self.observe().await?;
                     // What is left to do is read afresh.
                     if self.follow(&self.links.named(&link).unwrap(), text).await? {
