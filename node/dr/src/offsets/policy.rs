@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use causeway_core::group_offset::WrittenOffset;
 use causeway_core::link::{CopyDirection, GroupTopic, Link, MAXIMUM_HOMES};
 use causeway_core::name::Name;
+use causeway_core::state::State;
 
 use crate::offsets::groups::{GroupLook, TargetOffsets, TopicQueue};
 
@@ -165,6 +166,7 @@ pub(super) fn noted_now(looks: &BTreeMap<GroupTopic, GroupLook>, mut before: Not
 
 /// Homes of groups that are new in a topic: the target if they already have offsets there, otherwise the source.
 pub(super) fn first_homes(
+    view: &State,
     link: &Link,
     (source, target): CopyDirection<'_>,
     looks: &BTreeMap<GroupTopic, GroupLook>,
@@ -173,17 +175,28 @@ pub(super) fn first_homes(
     let new = looks.iter().filter(|(place, _)| !link.homes.contains_key(*place)).take(room);
     // After a reset, the offsets at the standby are those that earlier streams left there.
     let is_behind = |standing: &TargetOffsets| standing.found <= Some(standing.wanted);
-    let continues = |look: &GroupLook| {
+    let has_common = |look: &GroupLook| look.standings.iter().any(|standing| !standing.passed.is_empty());
+    let continues = |topic: &str, look: &GroupLook| {
         link.extensions.compares_topics
             && look.standings.iter().all(is_behind)
-            && look.standings.iter().any(|standing| !standing.passed.is_empty())
+            && (has_common(look) || may_have_outlived_source(view, link, topic))
     };
-    let is_inherited = |look: &GroupLook| link.is_closed(target) && (link.owns_standby() || continues(look));
-    let home = |look: &GroupLook| if look.is_present && !is_inherited(look) { target } else { source };
-    // Whoever reads a further topic at the standby under the name of such a group is rehearsing.
-    let home =
-        |group, look| if link.is_closed(source) && is_only_at(link, group, target) { target } else { home(look) };
-    new.map(|(place, look)| (place.clone(), home(&place.group, look).clone())).collect()
+    let home = |GroupTopic { group, topic }: &GroupTopic, look: &GroupLook| {
+        let is_inherited = link.is_closed(target) && (link.owns_standby() || continues(topic, look));
+        // Whoever reads a further topic at the standby under the name of such a group is rehearsing.
+        let is_rehearsal = link.is_closed(source) && is_only_at(link, group, target);
+        if is_rehearsal || look.is_present && !is_inherited { target } else { source }
+    };
+    new.map(|(place, look)| (place.clone(), home(place, look).clone())).collect()
+}
+
+/// True if all that a comparison found at the standby can be copies of messages that have expired at the primary.
+fn may_have_outlived_source(view: &State, link: &Link, topic: &str) -> bool {
+    let stream = view.link_stream(link, &view.topic_at(link, topic, &link.primary));
+    let partitions = stream.into_iter().flat_map(|stream| view.partitions_of(stream.id));
+    let overlaps = Vec::from_iter(partitions.filter_map(|(_, partition)| partition.overlap()));
+    overlaps.iter().any(|overlap| overlap.compared.start > 0)
+        && overlaps.iter().all(|overlap| overlap.target_end <= overlap.compared.start)
 }
 
 /// True if the link knows a group, and this instance is its home in every topic.

@@ -240,7 +240,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
         let now = self.keeping.proposer.view();
         let Some(link) = self.same_link(&now) else { return Ok(None) };
-        let new = first_homes(link, self.way, looks);
+        let new = first_homes(&now, link, self.way, looks);
         // Their offsets may be those of a deleted topic with the same name.
         let at_standby = BTreeSet::from_iter(new.iter().filter(|(_, home)| link.is_closed(home)).map(|(at, _)| at));
         let topics = at_standby.iter().map(|place| now.topic_at(link, &place.topic, link.standby()).topic);
