@@ -226,7 +226,7 @@ table! {
         [refuse  refuse  refuse  refuse  -     ] SpareLeavesTopics(Vec<String>)
         [refuse  force   warn    warn    -     ] LinksConflict(String)
         [warn    warn    warn    warn    -     ] LinkStays(Name)
-        [-       -       warn    -       -     ] GroupsElsewhere(Name, Vec<String>)
+        [-       -       warn    warn    -     ] GroupsElsewhere(Name, Vec<String>)
         [warn    refuse  warn    refuse  -     ] CopiesFromStandby(Name)
         [-       -       force   refuse  -     ] OriginAnswers(Name)
         [warn    -       -       -       -     ] CannotFollow(Name)
