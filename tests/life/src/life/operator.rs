@@ -26,6 +26,9 @@ const REPETITION: Duration = Duration::from_secs(30);
 const STANDING_SUBJECTS: [&str; 5] = ["rehearsal", "delayed", "routes", "other links", "clients"];
 const STANDING_KINDS: [&str; 3] = ["passwords_unknown", "admins_refused", "standby_risks"];
 
+/// The bus creates this topic with its first event.
+const TRACES: &str = "CAUSEWAY_BUS_shop_TRACE";
+
 /// Settings that 4.9 lacks.
 const ONLY_OF_5: [&str; 2] = ["timerWheelEnable", "message.type"];
 
@@ -239,7 +242,7 @@ impl Life {
                 .reshape(topic, at, |[read, write, permission]| [read.max(queues), write.max(queues), permission])
                 .await;
         }
-        for topic in TOPICS.into_iter().chain([EVENTS, DELIVERIES]).filter(|topic| advice.contains(topic)) {
+        for topic in TOPICS.into_iter().chain([EVENTS, TRACES, DELIVERIES]).filter(|topic| advice.contains(topic)) {
             if advice.contains("give them the write permission") {
                 is_done |= self.reshape(topic, link.primary, |[read, write, _]| [read, write, 6]).await;
             } else if advice.contains("take the write permission") {
