@@ -70,6 +70,6 @@ async fn of_staying(context: &Context, view: &State, link: &Link) -> Result<Vec<
         return Ok(Vec::new());
     }
     let (_, comparison) = looks(context, (view, link), (link.standby(), &link.primary), None).await?;
-    let staying = comparison.groups.into_iter().filter(|(place, _)| link.homes.get(place) == Some(link.standby()));
+    let staying = comparison.groups.into_iter().filter(|(place, _)| link.has_stayed(place));
     Ok(staying.map(|(place, look)| (place.group, look.expired)).collect())
 }

@@ -1,6 +1,6 @@
 //! Roles of a link's instances: which one serves producers, and in which directions messages are copied.
 
-use super::{CopyDirection, Direction, Link, TopicMapping};
+use super::{CopyDirection, Direction, GroupTopic, Link, TopicMapping};
 use crate::ids::Timestamp;
 use crate::name::Name;
 use crate::operation::{Operation, OperationKind, OperationStep, Unopened};
@@ -30,6 +30,12 @@ impl Link {
     #[must_use]
     pub fn is_closed(&self, instance: &Name) -> bool {
         self.spec.direction == Direction::OneWay && *instance != self.primary
+    }
+
+    /// True if a group stayed behind in a move. It consumes at the standby, and the link syncs it from there.
+    #[must_use]
+    pub fn has_stayed(&self, place: &GroupTopic) -> bool {
+        self.copies_both_ways() && self.homes.get(place) == Some(self.standby())
     }
 
     /// Returns true if messages are currently copied in both directions.

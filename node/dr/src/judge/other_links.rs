@@ -30,9 +30,9 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
 
 /// Groups of a link that have stayed at the standby of another. Only that may still have their backlog.
 fn groups_elsewhere(link: &Link, other: &Link) -> Option<Finding> {
-    let at = Some(other.standby()).filter(|at| other.copies_both_ways() && !link.has(at))?;
-    let stayed = other.homes.iter().filter(|(place, home)| *home == at && link.homes.contains_key(*place));
-    let groups = BTreeSet::from_iter(stayed.map(|(place, _)| place.group.clone()));
+    let at = Some(other.standby()).filter(|at| !link.has(at))?;
+    let stayed = link.homes.keys().filter(|place| other.has_stayed(place));
+    let groups = BTreeSet::from_iter(stayed.map(|place| place.group.clone()));
     any(groups, |groups| Finding::GroupsElsewhere(at.clone(), groups))
 }
 

@@ -144,7 +144,7 @@ impl Counter<'_> {
     /// Number of unconsumed messages that somebody else has moved the group past.
     fn ahead(&self, place: &GroupTopic, look: &GroupLook, at: &TargetOffsets) -> u64 {
         let is_both_ways = self.link.copies_both_ways();
-        if self.has_stayed(place) {
+        if self.link.has_stayed(place) {
             return 0;
         }
         let Some(found) = self.standby.get(self.ends, &place.group, &at.place).min(at.found) else { return 0 };
@@ -154,11 +154,6 @@ impl Counter<'_> {
         let consumed = if is_both_ways && look.expired == 0 && !is_overtaken { at.reached } else { at.wanted };
         let consumed = consumed.max(self.own_offset(&place.group, at).unwrap_or(0));
         length(&(at.unconsumed.filter(|_| look.expired == 0).map_or(consumed, |next| next.min(consumed))..found))
-    }
-
-    /// A group that stayed behind in a move consumes at the standby, and the link syncs it from there.
-    fn has_stayed(&self, place: &GroupTopic) -> bool {
-        self.link.copies_both_ways() && self.link.homes.get(place) == Some(self.link.standby())
     }
 
     /// The offset that the link wrote, unless the group has gone back since.
@@ -201,7 +196,7 @@ impl Counter<'_> {
                 let is_unplaced = checkpoint.last_copy.is_some()
                     && self.standby.get(self.ends, &group, target).is_none()
                     && !stream.link.as_ref().is_some_and(|member| {
-                        self.has_stayed(&GroupTopic { group: group.clone(), topic: member.topic.clone() })
+                        self.link.has_stayed(&GroupTopic { group: group.clone(), topic: member.topic.clone() })
                     });
                 let backlog = *next..checkpoint.source_next;
                 let missed =

@@ -273,10 +273,7 @@ impl Scope<'_> {
         let links = self.view.links_at(&Endpoint { instance: self.way.0.clone(), topic: topic.to_owned() });
         links.into_iter().any(|(other, topic)| {
             let place = GroupTopic { group: group.to_owned(), topic: topic.to_owned() };
-            other.id != self.link.id
-                && other.primary == *self.way.0
-                && other.copies_both_ways()
-                && other.homes.get(&place) == Some(other.standby())
+            other.id != self.link.id && other.primary == *self.way.0 && other.has_stayed(&place)
         })
     }
 
