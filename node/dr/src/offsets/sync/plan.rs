@@ -180,12 +180,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         Ok(Box::pin(deliveries::limit((ends, self.view), standing, others, lost_at)).await?.map_or(step, Advance::To))
     }
 
-    /// True for a group with a backlog at the standby, whose offset at the primary goes on to other standbys.
+    /// True for an offset at the primary that goes on to other standbys. The group may have a backlog at any of them:
+    /// until it gets a message, nothing shows that it has moved.
     fn is_passed_on(&self, standing: &TargetOffsets) -> bool {
-        let end = |id| Some(self.view.partitions.get(id)?.checkpoint.as_ref()?.source_next);
         let topic = || Endpoint { instance: self.way.1.clone(), topic: standing.place.topic.clone() };
         self.link.is_closed(self.way.0)
-            && standing.consumed.iter().any(|(id, offset)| Some(*offset) < end(id))
             && self.view.links_at(&topic()).iter().any(|(other, _)| other.id != self.link.id)
     }
 
