@@ -4,7 +4,7 @@
 //! restart, a pause, or the absence of a broker. Without a record, for example during an upgrade, the offsets of the
 //! previous comparisons have to do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_core::group_offset::WrittenOffset;
 use causeway_core::link::{CopyDirection, GroupTopic, Link, MAXIMUM_HOMES};
@@ -35,8 +35,8 @@ pub(super) struct Judgement {
     pub(super) is_ahead: bool,
     /// True if it is past the offset that the link wrote last, and past a message that is unconsumed at the source.
     pub(super) has_advanced: bool,
-    /// True if an offset at the target is lower than it was: somebody reset it, or its broker was killed.
-    pub(super) has_gone_back: bool,
+    /// Brokers of the target with an offset that is lower than it was: somebody reset it, or they were killed.
+    pub(super) gone_back: BTreeSet<String>,
     /// A queue in which the target has a smaller offset than this node wrote.
     pub(super) not_taken: Option<TopicQueue>,
 }
@@ -67,8 +67,9 @@ pub(super) fn judge(
             Some(written) => written.replaced.is_none().then_some(written.offset),
             None => noted.map(|noted| noted.offset),
         };
-        judgement.has_gone_back |=
-            standing.found.is_some_and(|found| Some(found) < confirmed.min(Some(standing.wanted)));
+        if standing.found.is_some_and(|found| Some(found) < confirmed.min(Some(standing.wanted))) {
+            judgement.gone_back.insert(standing.place.queue.broker.clone());
+        }
         if noted.is_some_and(|noted| noted.is_written && standing.found.is_none_or(|found| found < noted.offset)) {
             judgement.not_taken.get_or_insert_with(|| standing.place.clone());
         }

@@ -52,12 +52,14 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             ));
         }
         // A reset at the primary counts, and so do commits there that no comparison has seen happen.
-        let is_reset =
-            judgement.has_gone_back && !judgement.due.iter().any(|(standing, _)| self.has_begun_again(standing));
+        let is_reset = !judgement.gone_back.is_empty()
+            && !judgement.due.iter().any(|(standing, _)| self.has_begun_again(standing));
         let is_moved = judgement.is_moved || (is_reset || judgement.has_advanced) && self.link.is_closed(source);
-        if is_moved && judgement.has_gone_back {
-            // Offsets also go back with a queue that begins again.
-            for (standing, _) in &judgement.due {
+        if is_moved {
+            // Offsets also go back with a queue that begins again. A loss at another broker does not explain them.
+            for (standing, _) in
+                judgement.due.iter().filter(|(at, _)| judgement.gone_back.contains(&at.place.queue.broker))
+            {
                 let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
                 let checked = self.expect_copies(&queue, standing).and_then(|()| self.expect_originals(ends, standing));
                 if let Err(RequestError { why, .. }) = Box::pin(checked).await {
