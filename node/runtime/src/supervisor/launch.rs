@@ -6,10 +6,12 @@
 mod broker_clock;
 mod ends;
 mod grpc;
+mod old_offsets;
 mod outage;
 
 use std::sync::Arc;
 
+use causeway_core::group_offset::WrittenOffset;
 use causeway_core::ids::{ClusterId, InstanceIdentity, Timestamp};
 use causeway_core::instance::{Instance, Protocol};
 use causeway_core::partition::{Partition, PartitionId};
@@ -53,6 +55,8 @@ pub struct PartitionSnapshot {
     pub starts_by_own_clock: bool,
     /// True if the target is the standby of its link.
     pub fills_standby: bool,
+    /// Offsets of groups that are checked before the first checkpoint.
+    old_offsets: Vec<(String, WrittenOffset)>,
 }
 
 impl PartitionSnapshot {
@@ -66,6 +70,7 @@ impl PartitionSnapshot {
         let target = view.instances.get(&stream.spec.target.instance)?.clone();
         let starts_by_own_clock = view.starts_by_own_clock(&stream, &partition);
         let fills_standby = view.link_of_stream(&stream).is_some_and(|link| link.is_closed(&target.spec.name));
+        let old_offsets = old_offsets::recorded(view, &stream, &partition);
         let (cluster, id) = (view.cluster?, id.clone());
         Some(Self {
             cluster,
@@ -77,6 +82,7 @@ impl PartitionSnapshot {
             target,
             starts_by_own_clock,
             fills_standby,
+            old_offsets,
         })
     }
 
@@ -163,6 +169,8 @@ async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, Partition
         Ok(Err(failure)) => return Err(PartitionExit::target_unavailable(failure)),
         Err(exit) => return Err(exit),
     };
+    let checked = Box::pin(old_offsets::set_back(&launch.committed, &target_client).instrument(whose.clone()));
+    launch.stop.unless_stopped(checked).await?.map_err(|error| PartitionExit::target_unavailable(error.into()))?;
     // Relays connect through the instance's own network only.
     let relaying = shared.relaying.clone().filter(|_| stream.spec.networks.source.is_none());
     let relayed = relaying.map(|relaying| RelayedSource {

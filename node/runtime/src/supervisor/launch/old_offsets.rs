@@ -1,0 +1,52 @@
+//! Sets back group offsets that have outlived the copies in a target queue.
+//!
+//! A restart drops the checkpoint that would show the loss of those copies. Brokers of 4.x keep the offsets of a
+//! deleted topic, so groups would skip the first of the new copies.
+
+use causeway_core::group_offset::WrittenOffset;
+use causeway_core::partition::Partition;
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_replication::namespace::within;
+use causeway_replication::rocketmq::queue_of;
+use causeway_rocketmq::{Client, Error};
+
+use super::PartitionSnapshot;
+
+/// Offsets that a link has written in the target queue of a partition that has yet to begin, with their groups.
+pub(super) fn recorded(view: &State, stream: &Stream, partition: &Partition) -> Vec<(String, WrittenOffset)> {
+    if stream.link.is_none() || partition.checkpoint.is_some() {
+        return Vec::new();
+    }
+    let sharing = view.partitions_of(stream.id).filter(|(_, other)| other.target == partition.target);
+    let records = sharing.flat_map(|(_, other)| other.group_offsets.iter());
+    records.map(|(group, written)| (group.clone(), *written)).collect()
+}
+
+/// Moves those that are past the end of the queue to its end, unless consumers have moved them.
+pub(super) async fn set_back(committed: &PartitionSnapshot, client: &Client) -> Result<(), Error> {
+    let PartitionSnapshot { partition, stream, target, old_offsets, .. } = committed;
+    if old_offsets.is_empty() {
+        return Ok(());
+    }
+    let queue = queue_of(&stream.spec.target.topic, &partition.target);
+    let end = client.maximum_offset(&queue).await?;
+    for (group, written) in old_offsets.iter().filter(|(_, written)| written.offset > end) {
+        let group = within(&target.spec, group);
+        let lower = async {
+            if client.group_offset(&queue, &group).await?.is_some_and(|found| found > end && written.explains(found)) {
+                client.write_group_offset(&queue, &group, end).await?;
+                tracing::info!(group, end, "an offset from before a loss is set back");
+            }
+            Ok(())
+        };
+        match lower.await {
+            // Rights on a group are not needed for copying.
+            Err(error @ Error::Refused { .. }) if !super::broker_clock::may_pass(&error) => {
+                tracing::warn!(group, %error, "failed to set back an offset from before a loss");
+            }
+            result => result?,
+        }
+    }
+    Ok(())
+}
