@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use causeway_api::clients::ClientKind;
 use causeway_api::operation::{FollowerCost, MovePlan};
+use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 
 use super::Move;
@@ -88,14 +89,21 @@ pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -
 }
 
 /// Reason why it has to wait for all producers.
-pub(crate) fn reason_to_wait(Facts { link, instances, node, .. }: &Facts<'_>) -> Option<String> {
+pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<'_>) -> Option<String> {
+    // Only nodes write traces, and their topic appears with the first event of a bus.
+    let view = asker.whole;
+    let traces = BTreeSet::from_iter(view.catalog.all_buses().map(|bus| view.primary_of(&bus.trace_topic())));
+    let has_producers = |topic: Endpoint| !traces.contains(&view.primary_of(&topic));
     // Their queues at the standby are not known yet, and may differ.
-    let unfollowed = instances.primary.known().into_iter().flat_map(|primary| &primary.unfollowed);
-    let new = Vec::from_iter(unfollowed.filter(|topic| !node.topics.left_out.contains_key(*topic)));
+    let mut new = Vec::from_iter(instances.primary.known().into_iter().flat_map(|primary| &primary.unfollowed));
+    new.retain(|topic| {
+        !node.topics.left_out.contains_key(*topic) && has_producers(view.topic_at(link, topic, &link.primary))
+    });
     let new = (!new.is_empty()).then(|| format!("these topics are not followed yet: {}", named(new)));
-    let resharded = instances.proof.known().map(|proof| &proof.resharded).filter(|topics| !topics.is_empty());
-    let resharded =
-        resharded.map(|topics| format!("these topics have other queues at {}: {}", link.standby(), named(topics)));
+    let mut resharded = Vec::from_iter(instances.proof.known().into_iter().flat_map(|proof| &proof.resharded));
+    resharded.retain(|topic| has_producers(Endpoint { instance: link.standby().clone(), topic: (*topic).clone() }));
+    let resharded = (!resharded.is_empty())
+        .then(|| format!("these topics have other queues at {}: {}", link.standby(), named(resharded)));
     let unknown = instances.clients.failure().map(ToString::to_string);
     instances.clients.known().and_then(|clients| clients.reason_to_wait(link)).or(unknown).or(resharded).or(new)
 }
