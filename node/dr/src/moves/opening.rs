@@ -73,13 +73,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     pub(super) async fn open_primary(&self, view: &State, link: &Link) -> Result<(), Shortfall> {
         let (at, failed) =
             (&link.primary, |why: String| Shortfall { rest: unusable(link, &why), suits_failover: false });
-        // The link misses copies only while its source answers, and new messages would hide the offsets of lost ones.
-        if link.undecided
-            && link.unopened().is_none()
-            && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up())
-            && let Ok(Ok(lost)) = timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await
-        {
-            try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await;
+        if link.undecided && link.unopened().is_none_or(|rest| !rest.is_usable) {
+            self.clamp_before_failover(view, link).await;
         }
         let changed = self.set_writable(view, link, at, true).await.map_err(failed)?;
         let lifted = self.lower_fence(link, at, &Vec::from_iter(changed.masters.iter().cloned())).await;
@@ -89,6 +84,23 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         rest.opened.extend(changed.masters.iter().map(ToString::to_string));
         let is_reported = changed.obstacle.is_none() || link.operation.as_ref().is_some_and(Operation::is_held_up);
         Err(Shortfall { rest, suits_failover: is_usable && is_reported })
+    }
+
+    /// Sets back the offsets of lost copies at the new primary, before new messages hide them.
+    async fn clamp_before_failover(&self, view: &State, link: &Link) {
+        let at = &link.primary;
+        // The link misses copies only while its source answers.
+        if link.unopened().is_none()
+            && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up())
+            && let Ok(Ok(lost)) = timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await
+        {
+            try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await;
+        }
+        // These have no checkpoints that would show a loss, and their comparison waits for the lost primary.
+        let waiting =
+            view.selected_streams_from(link, link.standby()).filter(|stream| stream.comparing_since().is_some());
+        let topics = waiting.map(|stream| stream.spec.target.topic.clone()).collect();
+        let _tried = timeout(LOSS_TIMEOUT, try_clamp(&self.instances, link, at, topics, Loss::Possible)).await;
     }
 
     /// Opens what a failover could not open at its beginning.

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::groups::{Ends, TopicQueue, offsets};
 use super::needs::needs;
-use super::sync::keeps_groups;
+
 use crate::links::liveness::{REQUEST_TIMEOUT, in_time};
 use crate::links::{CONCURRENCY, client_with_masters};
 
@@ -47,7 +47,8 @@ pub(crate) async fn clamp_offsets(
     topics: &BTreeSet<String>,
     loss: Loss,
 ) -> Result<(), RequestError> {
-    if topics.is_empty() || !keeps_groups(link) {
+    // A paused link can fail over too.
+    if topics.is_empty() || link.spec.groups.include.is_empty() {
         return Ok(());
     }
     let ((client, masters), names) = (client_with_masters(instances, at).await?, GroupNames::of(instances.spec(at)));
@@ -69,7 +70,7 @@ pub(crate) async fn clamp_offsets(
         let (first, end) = client.bounds_by_name(&place.queue()).await?;
         let is_new = first == 0 && end > 0 && may_have_begun_again(&client, &place.queue()).await.unwrap_or(false);
         // The link writes these again, if the other instance has any.
-        let is_synced = |full: &str| names.own(full).is_some_and(|group| synced.contains(&group));
+        let is_synced = |full: &str| link.may_fill(at) && names.own(full).is_some_and(|group| synced.contains(&group));
         groups.retain(|(group, offset)| *offset > end || is_new && (loss == Loss::Found || is_synced(group)));
         if groups.is_empty() {
             return Ok(());

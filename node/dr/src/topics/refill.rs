@@ -189,7 +189,8 @@ impl<P: Proposer + Sync> Refilling<P> {
             }
             // One request tells for all topics that an instance is away.
             try_join_all(link.ends().map(|at| answering_brokers(&self.instances, &view, at))).await?;
-            for at in fillable(link) {
+            // A failover does not wait for this.
+            for at in link.ends().into_iter().filter(|at| link.may_fill(at) || link.undecided) {
                 let ends = waiting.iter().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
                 let topics = ends.filter(|end| end.instance == *at).map(|end| end.topic.clone()).collect();
                 clamp_offsets(&self.instances, link, at, &topics, Loss::Possible).await?;
