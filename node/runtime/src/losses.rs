@@ -13,7 +13,7 @@ use causeway_core::link::{Link, RecoveryCommand};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
-use causeway_core::topic::QueueId;
+use causeway_core::topic::{DEAD_LETTER_PREFIX, Endpoint, QueueId};
 use causeway_replication::clock;
 use causeway_replication::overlap::loss::{Expected, expected};
 use causeway_replication::overlap::open_partitions;
@@ -131,7 +131,11 @@ impl Losses {
                 continue;
             }
             let like = others.into_iter().next().map_or_else(|| closed(*queues), |other| other.settings);
-            let settings = TopicSettings { read_queues: *queues, write_queues: *queues, ..like };
+            let mut settings = TopicSettings { read_queues: *queues, write_queues: *queues, ..like };
+            // A failover may be about to close the others, and would miss this one.
+            if is_closed(&proposer.view(), &Endpoint { instance: at.clone(), topic: topic.clone() }) {
+                settings.permission = settings.permission.writable(false);
+            }
             client.create_topic_on(broker, topic, &settings).await.map_err(failed)?;
         }
         let (streams, first_topic) = (self.streams.len(), self.streams.values().next());
@@ -180,6 +184,12 @@ pub async fn wait_for_dispatch(instances: &Arc<ClientPool>, at: &Name, broker: &
         sleep(DISPATCH_POLL).await;
     }
     Ok(())
+}
+
+/// True if a link keeps producers from a topic. Brokers refuse dead letters if their topic is closed.
+fn is_closed(view: &State, end: &Endpoint) -> bool {
+    !end.topic.starts_with(DEAD_LETTER_PREFIX)
+        && view.links_at(end).iter().any(|(link, _)| link.is_closed(&end.instance))
 }
 
 fn closed(queues: u32) -> TopicSettings {
