@@ -99,6 +99,13 @@ impl Life {
         // "A link that is created again copies nothing back to its source."
         let at_primary = &self.ledger.instances[self.routed];
         self.ledger.give_up(&self.ledger.ids(|id, message| message.origin != self.routed && !at_primary.has_had(id)));
+        if self.links.active().len() < self.links.0.len() {
+            // The spare has taken over. After moves, another link may be configured between these two instances.
+            let answer = self.api.call("POST", "links", &link.settings()).await;
+            if answer.err().is_none_or(|refusal| refusal["error"]["code"] == "CWY-0132") {
+                return Ok(true);
+            }
+        }
         self.api.insist("POST", "links", &link.settings()).await;
         Ok(true)
     }
