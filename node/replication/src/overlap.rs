@@ -227,7 +227,9 @@ impl Part<'_> {
             let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before };
             (scan.expired, scan.needed_from) = (born_before.or(has_removed.then_some(i64::MAX)).map(expired), offset);
         }
-        let drained_at = link.extensions.moved_at.filter(|_| link.extensions.lost_at.is_none() && !link.undecided);
+        let drained_at = outlived_before
+            .filter(|_| link.extensions.lost_at.is_none() && !link.undecided)
+            .and_then(|_| view.drained_at(link));
         scan.outlived = outlived_before.zip(view.instances.get(&link.primary)).map(|(born_before, primary)| Outlived {
             primary: primary.identity,
             born_before,
@@ -262,9 +264,8 @@ impl Part<'_> {
         let has_followed = link.is_closed(&spec.source.instance)
             && others(&spec.source).next().is_none()
             && others(&spec.target).any(has_led);
-        let lost_at = view.connected_links(link).into_iter().filter_map(|any| any.extensions.lost_at).max();
         (has_followed && !link.is_refill_asked())
-            .then(|| Timestamp(lost_at.map_or(0, |at| at.0.saturating_add(LAST_WRITES))))
+            .then(|| Timestamp(view.last_failover(link).map_or(0, |at| at.0.saturating_add(LAST_WRITES))))
     }
 
     async fn result<Q: Queue>(self, matching: &Matching<Q>) -> Result<ComparedPartition, RequestError> {

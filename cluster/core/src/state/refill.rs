@@ -28,11 +28,11 @@ impl State {
             RecoveryCommand::NoteLoss { instance, streams } => self.note_loss(instance, streams, entry),
             RecoveryCommand::Refill { link } => self.refill(link, |_, _| false, entry)?,
             RecoveryCommand::RefillWithout { link, silent } => {
+                let has_lost_master = |link: &&Link| silent.iter().any(|(at, _)| *at == link.primary);
+                let drained_at = self.links.get(link).filter(has_lost_master).and_then(|link| self.drained_at(link));
                 self.refill(link, |at, broker| !silent.contains(&(at.clone(), broker.to_owned())), entry)?;
-                if let Some(link) =
-                    self.links.get_mut(link).filter(|link| silent.iter().any(|(at, _)| *at == link.primary))
-                {
-                    give_up_drained(link);
+                if let Some((link, drained_at)) = self.links.get_mut(link).zip(drained_at) {
+                    give_up_drained(link, drained_at);
                 }
             }
             RecoveryCommand::Replace { instance, by } => {
@@ -70,6 +70,24 @@ impl State {
             () => return Ok(link),
         };
         Err(Refusal::CannotSwitch { link: name.clone(), why })
+    }
+
+    /// Time up to which a switchover has brought the standby's messages to the primary. A later failover, also of
+    /// another link, can lead to a primary that never got them.
+    #[must_use]
+    pub fn drained_at(&self, link: &Link) -> Option<Timestamp> {
+        link.extensions.moved_at.filter(|moved_at| self.last_failover(link) < Some(*moved_at))
+    }
+
+    /// Time of the last failover among a link and those that are connected to it.
+    #[must_use]
+    pub fn last_failover(&self, link: &Link) -> Option<Timestamp> {
+        let latest = self.links.values().filter_map(|any| any.extensions.lost_at).max();
+        // Finding connected links takes a look at each topic.
+        if latest == link.extensions.lost_at {
+            return latest;
+        }
+        self.connected_links(link).into_iter().filter_map(|any| any.extensions.lost_at).max()
     }
 
     /// True if some topics of a link are not copied until they are compared.
@@ -375,9 +393,8 @@ pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
 
 /// Keeps a comparison from bringing back what the last switchover has copied to a master that is gone. Later messages
 /// of the standby may never have reached it.
-fn give_up_drained(link: &mut Link) {
+fn give_up_drained(link: &mut Link, moved_at: Timestamp) {
     let (standby, past) = (link.standby().clone(), &mut link.extensions);
-    let Some(moved_at) = past.moved_at.filter(|_| past.lost_at < past.moved_at) else { return };
     for topic in past.pending.keys() {
         if past.given_up.get(topic).is_none_or(|(_, until)| *until < moved_at) {
             past.given_up.insert(topic.clone(), (standby.clone(), moved_at));
