@@ -227,13 +227,11 @@ impl Part<'_> {
             let expired = |time: i64| Expired { born_before: time.saturating_add(DISORDER), stored_before };
             (scan.expired, scan.needed_from) = (born_before.or(has_removed.then_some(i64::MAX)).map(expired), offset);
         }
-        let drained_at = outlived_before
-            .filter(|_| link.extensions.lost_at.is_none() && !link.undecided)
-            .and_then(|_| view.drained_at(link));
+        let has_failed_over = link.extensions.lost_at.is_some() || link.undecided;
         scan.outlived = outlived_before.zip(view.instances.get(&link.primary)).map(|(born_before, primary)| Outlived {
             primary: primary.identity,
             born_before,
-            drained_at: drained_at.map_or(0, by_broker),
+            drained_at: if has_failed_over { 0 } else { view.drained_at(link).map_or(0, by_broker) },
         });
         scan.passed_on_since = self.passed_on_since(view).map(by_broker);
         scan.produced_since = by_broker(link.produced_since(from));

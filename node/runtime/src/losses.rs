@@ -188,8 +188,7 @@ pub async fn wait_for_dispatch(instances: &Arc<ClientPool>, at: &Name, broker: &
 
 /// True if a link keeps producers from a topic. Brokers refuse dead letters if their topic is closed.
 fn is_closed(view: &State, end: &Endpoint) -> bool {
-    !end.topic.starts_with(DEAD_LETTER_PREFIX)
-        && view.links_at(end).iter().any(|(link, _)| link.is_closed(&end.instance))
+    !end.topic.starts_with(DEAD_LETTER_PREFIX) && view.is_at_standby(end)
 }
 
 fn closed(queues: u32) -> TopicSettings {

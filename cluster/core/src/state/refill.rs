@@ -264,7 +264,7 @@ impl State {
     /// True if lost messages can return to a topic: it is at a standby, or a stream has gone back to copy them again.
     pub(super) fn gets_back(&self, topic: &Endpoint) -> bool {
         let mut writers = self.streams_using(topic).into_iter().filter(|stream| stream.spec.target == *topic);
-        self.links_at(topic).iter().any(|(link, _)| link.is_closed(&topic.instance))
+        self.is_at_standby(topic)
             || writers.any(|stream| self.partitions_of(stream.id).any(|(_, partition)| partition.rewinds > 0))
     }
 

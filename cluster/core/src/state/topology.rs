@@ -90,6 +90,12 @@ impl State {
         BTreeMap::from_iter(selected.map(|found| (found.0.id, found))).into_values().collect()
     }
 
+    /// True if some link has a topic at its standby.
+    #[must_use]
+    pub fn is_at_standby(&self, end: &Endpoint) -> bool {
+        self.links_at(end).iter().any(|(link, _)| link.is_closed(&end.instance))
+    }
+
     /// Other links that have a topic of this one at one of its instances.
     #[must_use]
     pub fn neighbours(&self, link: &Link, at: &Name) -> Vec<&Link> {

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 use super::groups::{Ends, TopicQueue, offsets};
 use super::needs::needs;
-
 use crate::links::liveness::{REQUEST_TIMEOUT, in_time};
 use crate::links::{CONCURRENCY, client_with_masters};
 
