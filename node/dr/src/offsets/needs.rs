@@ -40,6 +40,34 @@ pub(crate) async fn needs(
     Ok(needs)
 }
 
+/// Like [`needs`] at the primary, with the groups that have lost their offsets in a topic when it was created again.
+///
+/// # Errors
+/// [`RequestError`] unless each of these brokers returns its offsets.
+pub(crate) async fn needs_at_primary(
+    ends: &Ends,
+    view: &State,
+    link: &Link,
+    brokers: &BTreeSet<String>,
+) -> Result<Needs, RequestError> {
+    let at = &link.primary;
+    let mut needs = needs(ends, (view, link, (at, link.standby())), brokers).await?;
+    let readers = link
+        .homes
+        .iter()
+        .filter(|(_, home)| *home == at)
+        .map(|(place, _)| (TopicQueue::first_of(&view.topic_at(link, &place.topic, at).topic), &place.group));
+    let known =
+        BTreeSet::from_iter(needs.iter().flat_map(|(place, groups)| groups.keys().map(|group| (&place.topic, group))));
+    let unstarted = Vec::from_iter(readers.filter(|(first, group)| !known.contains(&(&first.topic, group))));
+    let full = |group: &str| ends.source_names.full(group);
+    let deleted = DeletedGroups::among(ends, unstarted.iter().map(|(_, group)| full(group)).collect()).await;
+    for (first, group) in unstarted.into_iter().filter(|(_, group)| !deleted.names.contains(&full(group))) {
+        needs.entry(first).or_default().insert(group.clone(), 0);
+    }
+    Ok(needs)
+}
+
 /// Offsets in a queue of all groups that read its topic. A group without one needs the whole queue.
 pub(crate) fn in_queue<'a>(needs: &'a Needs, place: &TopicQueue) -> BTreeMap<&'a String, i64> {
     let first = TopicQueue::first_of(&place.topic);

@@ -12,7 +12,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_runtime::group_names::is_kept;
 
 use crate::offsets::groups::{Ends, TopicQueue};
-use crate::offsets::needs::{in_queue, needs};
+use crate::offsets::needs::{in_queue, needs_at_primary};
 use crate::offsets::skips::length;
 use crate::text::counted;
 
@@ -42,7 +42,7 @@ impl Stopped {
             return Ok(found);
         }
         let brokers = faults.keys().map(|at| at.queue.broker.clone()).collect();
-        let needs = needs(ends, (view, link, (&link.primary, link.standby())), &brokers).await?;
+        let needs = needs_at_primary(ends, view, link, &brokers).await?;
         for (at, (stream, fault)) in faults {
             for (group, next) in in_queue(&needs, &at).into_iter().filter(|(group, _)| is_kept(link, group)) {
                 let new = || Self { stream: stream.clone(), queues: 0, expired: 0 };

@@ -37,7 +37,7 @@ use crate::links::liveness::{answering_brokers, is_silence};
 use crate::links::{CONCURRENCY, rounds};
 use crate::offsets::groups::{Ends, TopicQueue};
 use crate::offsets::leftovers::{Loss, clamp_offsets, try_clamp};
-use crate::offsets::needs::{Needs, in_queue, needs};
+use crate::offsets::needs::{Needs, in_queue, needs_at_primary};
 use crate::offsets::sync::keeps_groups;
 use crate::offsets::translator::is_removed;
 
@@ -223,7 +223,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         let way = (&link.primary, link.standby());
         let ends = &Ends::connect(&self.instances, way).await?;
         let brokers = ends.source_brokers.iter().map(ToString::to_string).collect();
-        let mut needs = needs(ends, (view, link, way), &brokers).await?;
+        let mut needs = needs_at_primary(ends, view, link, &brokers).await?;
         needs.values_mut().for_each(|groups| groups.retain(|group, _| is_kept(link, group)));
         // A group that has moved to the standby left old offsets behind.
         let groups = BTreeSet::from_iter(needs.values().flat_map(BTreeMap::keys).cloned());
