@@ -378,6 +378,8 @@ extensions! {
         820 => refilled_at: Option<Timestamp>,
         /// Messages that its groups may skip in the latest switchover of its site.
         821 => accepted_skips: u64,
+        /// Time until which the latest failover has delivered delayed messages.
+        822 => delivered_until: Option<Timestamp>,
     }
 }
 

@@ -139,7 +139,7 @@ impl State {
         let now = next_step(&link, entry);
         let done = link.operation.take();
         if done.as_ref().is_some_and(|done| done.step == OperationStep::Delivering) {
-            self.restart_streams_from_standby(&link);
+            self.end_delivery(&mut link, entry);
         }
         if let Some(opened) = done.as_ref().filter(|operation| operation.step == OperationStep::Opening) {
             link.fences.remove(&opened.to);
@@ -200,11 +200,16 @@ impl State {
                 ..operation.clone()
             }),
         };
-        let link = Link { operation, ..link.clone() };
+        let mut link = Link { operation, ..link.clone() };
         if is_delivering {
-            self.restart_streams_from_standby(&link);
+            self.end_delivery(&mut link, entry);
         }
         Ok(self.keep_link(link, since))
+    }
+
+    fn end_delivery(&mut self, link: &mut Link, entry: Entry) {
+        link.extensions.delivered_until = entry.has_deadlines().then_some(entry.at);
+        self.restart_streams_from_standby(link);
     }
 
     /// The link's configuration is unchanged, so its version stays, and a saved plan remains valid.

@@ -20,7 +20,7 @@ use causeway_rocketmq::{Client, Error, Queue};
 use causeway_runtime::connections::Purpose;
 use causeway_runtime::connections::delivered_log::{prepare, write_down};
 use causeway_runtime::proposer::Proposer;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::Instant;
 
 use crate::delayed::destination::{Fate, Recipient};
@@ -55,7 +55,7 @@ pub(crate) struct Delivery {
 }
 
 /// Reads a queue of stored messages from its first offset to the end it had when the step began.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Pass {
     queue: Queue,
     next: i64,
@@ -111,27 +111,16 @@ impl Delivery {
         recipient: &Recipient<'_>,
     ) -> Result<Self, RequestError> {
         let client = recipient.client();
-        let (mut first, mut second) = (VecDeque::new(), VecDeque::new());
-        let lost = link.other_instance(&operation.to);
         let with_timers = storage_topic(&link.spec.name, DELAY_TOPICS[1]);
-        for stream in view.streams_from(&link.spec.name, lost).filter(|stream| stream.keeps_delayed()) {
-            for (_, partition) in view.partitions_of(stream.id) {
-                let queue = queue_of(&stream.spec.target.topic, &partition.target);
-                let target = TargetQueue { client: client.clone(), queue: queue.clone() };
-                let bounds = target.bounds().await?;
-                let pass = |is_first| Pass {
-                    queue: queue.clone(),
-                    next: bounds.minimum,
-                    end: bounds.maximum,
-                    is_first,
-                    silences: 0,
-                };
-                if stream.spec.target.topic == with_timers {
-                    first.push_back(pass(true));
-                }
-                second.push_back(pass(false));
-            }
-        }
+        let streams = view.streams_from(&link.spec.name, link.other_instance(&operation.to));
+        let queues = streams.filter(|stream| stream.keeps_delayed()).flat_map(|stream| {
+            view.partitions_of(stream.id).map(|(_, partition)| queue_of(&stream.spec.target.topic, &partition.target))
+        });
+        let passes = Vec::from_iter(queues.map(|queue| Pass::over(client, queue)));
+        let mut second: VecDeque<_> = futures::stream::iter(passes).buffered(CONCURRENCY).try_collect().await?;
+        second.retain(|pass| pass.next < pass.end);
+        let timers = second.iter().filter(|pass| *pass.queue.topic == *with_timers);
+        let mut first = VecDeque::from_iter(timers.map(|pass| Pass { is_first: true, ..pass.clone() }));
         let lost_ms = operation.lost_seconds.and_then(|seconds| i64::try_from(seconds).ok()?.checked_mul(1_000));
         let at_loss = match lost_ms {
             Some(lost) => operation.began.0.saturating_sub(lost),
@@ -272,7 +261,7 @@ async fn finished_passes(recipient: &Recipient<'_>, from: i64) -> Result<Vec<Pas
 /// Time at which the last message was stored, in ms since 1970. The lost instance was still running then.
 async fn last_kept(recipient: &Recipient<'_>, passes: &VecDeque<Pass>) -> Result<i64, RequestError> {
     let mut last = 0;
-    for pass in passes.iter().filter(|pass| pass.next < pass.end) {
+    for pass in passes {
         let queue = TargetQueue { client: recipient.client().clone(), queue: pass.queue.clone() };
         let read = queue.read(pass.end.saturating_sub(1), 1, Duration::ZERO).await?;
         let ahead = recipient.clock_ahead(&pass.queue.broker);
@@ -282,6 +271,11 @@ async fn last_kept(recipient: &Recipient<'_>, passes: &VecDeque<Pass>) -> Result
 }
 
 impl Pass {
+    async fn over(client: &Client, queue: Queue) -> Result<Self, RequestError> {
+        let bounds = TargetQueue { client: client.clone(), queue: queue.clone() }.bounds().await?;
+        Ok(Self { queue, next: bounds.minimum, end: bounds.maximum, is_first: false, silences: 0 })
+    }
+
     /// Reads the next records. Also returns the offset after them.
     async fn read(&mut self, client: &Client) -> Result<(Vec<Record>, i64), RequestError> {
         let queue = TargetQueue { client: client.clone(), queue: self.queue.clone() };

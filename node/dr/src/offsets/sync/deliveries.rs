@@ -1,12 +1,13 @@
 //! Holds a group back at delayed messages that both instances have delivered after a failover.
 //!
 //! Neither is a copy of the other, so no offset translates them. Their times do: the instance that took over has
-//! delivered its message when that was due, and the other one no earlier.
+//! delivered its message when that was due or during the failover, and the other one no earlier than it was due.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use causeway_core::ids::Timestamp;
+use causeway_core::link::Link;
+
 use causeway_core::provenance::{Kind, PROPERTY, Provenance};
 use causeway_core::state::State;
 use causeway_replication::overlap::born;
@@ -24,12 +25,18 @@ const PULL: u32 = 32;
 /// Time by which brokers may differ in delivering the same message, in ms.
 const MARGIN: i64 = 5_000;
 
+/// Time from a link's last failover to the end of its deliveries, in ms since 1970; none if there were none.
+pub(super) fn period(link: &Link) -> Option<Range<i64>> {
+    let lost_at = link.extensions.lost_at.filter(|_| link.spec.delayed)?;
+    Some(lost_at.0..link.extensions.delivered_until.unwrap_or_default().max(lost_at).0)
+}
+
 /// The target offset in a range at which a group has to stop for now; none if it may pass the whole range.
 pub(super) async fn limit(
     (ends, view): (&Ends, &State),
     standing: &TargetOffsets,
     range: Range<i64>,
-    lost_at: Timestamp,
+    period: Range<i64>,
 ) -> Result<Option<i64>, RequestError> {
     let unconsumed = if range.is_empty() { Vec::new() } else { next_messages(ends, view, standing).await? };
     if unconsumed.is_empty() {
@@ -39,13 +46,13 @@ pub(super) async fn limit(
     let mut next = range.start;
     // Earlier messages of the target cannot hold the group back.
     let since = unconsumed.iter().map(|first| born(first).min(first.store_timestamp).saturating_sub(MARGIN)).min();
-    if let Some(since) = since.filter(|since| *since > lost_at.0 && range.end - next > PULL.into()) {
+    if let Some(since) = since.filter(|since| *since > period.end && range.end - next > PULL.into()) {
         next = next.max(ends.target.offset_at(&queue.queue, since).await?);
     }
     let end = range.end.min(next.saturating_add(LONGEST_WALK));
     while next < end {
         let read = queue.read(next, PULL, Duration::ZERO).await?;
-        let is_due = |record: &&Record| unconsumed.iter().any(|first| may_follow(record, first, lost_at));
+        let is_due = |record: &&Record| unconsumed.iter().any(|first| may_follow(record, first, &period));
         let after = read.records.last().map_or(read.bounds.minimum, |last| last.queue_offset.saturating_add(1));
         if let Some(stop) =
             read.records.iter().find(is_due).map(|due| due.queue_offset).or((after <= next).then_some(next))
@@ -72,9 +79,9 @@ async fn next_messages(ends: &Ends, view: &State, standing: &TargetOffsets) -> R
 }
 
 /// True if the source may have delivered a message of the target too, and not before `first`.
-fn may_follow(record: &Record, first: &Record, lost_at: Timestamp) -> bool {
-    let is_earlier = |record| born(record) < lost_at.0;
-    let is_later = first.store_timestamp <= record.store_timestamp.max(lost_at.0).saturating_add(MARGIN);
+fn may_follow(record: &Record, first: &Record, period: &Range<i64>) -> bool {
+    let is_earlier = |record| born(record) < period.start;
+    let is_later = first.store_timestamp <= record.store_timestamp.max(period.end).saturating_add(MARGIN);
     match record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok()) {
         Some(copy) => copy.kind == Kind::Delayed && (is_later || is_earlier(first)),
         None => {

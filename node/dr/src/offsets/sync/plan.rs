@@ -174,12 +174,14 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         {
             return Ok(Advance::To(found));
         }
-        let Some((from, lost_at)) = known.zip(self.link.extensions.lost_at).filter(|_| self.link.spec.delayed) else {
-            return Ok(step);
-        };
+        let Some((from, period)) = known.zip(deliveries::period(self.link)) else { return Ok(step) };
+        // The failover has yet to deliver messages that the old primary already has.
+        if from < to && self.link.undecided && self.link.is_moving() && *self.way.0 == self.link.primary {
+            return Ok(Advance::To(from));
+        }
         let row = self.row(standing);
         let others = from..if to <= row.end { to.min(row.start) } else { to };
-        Ok(Box::pin(deliveries::limit((ends, self.view), standing, others, lost_at)).await?.map_or(step, Advance::To))
+        Ok(Box::pin(deliveries::limit((ends, self.view), standing, others, period)).await?.map_or(step, Advance::To))
     }
 
     /// True for an offset at the primary that goes on to other standbys. The group may have a backlog at any of them:
