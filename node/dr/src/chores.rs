@@ -3,7 +3,7 @@
 //! | a topic of a one-way link is | result |
 //! |---|---|
 //! | deleted at the primary | the link leaves it out; its copy stays as it is |
-//! | deleted at the standby only | it is filled again |
+//! | deleted at the standby only, or missing right after a failover | it is filled again |
 //! | deleted at both | its streams are removed |
 //! | created again, or its copy is opened at the primary | it gets new streams |
 //!
@@ -59,6 +59,9 @@ const REFILL_AFTER: Duration = Duration::from_secs(20);
 
 /// Time after which a comparison may be waiting for a deleted topic, in ms.
 const SLOW_COMPARISON: i64 = 20_000;
+
+/// Time in which a missing topic is noticed, in ms.
+const NOTICED_WITHIN: i64 = 30_000;
 
 /// Time for which uncopied messages of a topic are shown after its copy is gone too, in ms.
 const SHOWN_FOR: i64 = 86_400_000;
@@ -231,13 +234,18 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
         }
         for stream in missing {
             let copy = &stream.spec.target.topic;
-            let brokers = self.brokers_of(stream, there.is_empty() || has(&there, copy));
+            let may_have_copy = there.is_empty() || has(&there, copy);
+            let brokers = self.brokers_of(stream, may_have_copy);
             // The link before this one fills it again.
             let is_filled = view.links_at(&stream.spec.source).iter().any(|(other, topic)| {
                 other.id != link.id && other.may_fill(at) && !other.extensions.deleted.contains_key(*topic)
             });
             let known = brokers.iter().filter_map(|broker| stores.get(broker).copied().unwrap_or(Some(false)));
             if known.min() != Some(true) || is_filled {
+                continue;
+            }
+            if may_have_copy && self.may_have_lacked_as_standby(stream) {
+                self.commit(ChoreCommand::CopyAgain { stream: stream.id }).await;
                 continue;
             }
             let uncopied = view.partitions_of(stream.id).filter_map(|(id, partition)| {
@@ -252,6 +260,12 @@ impl<'a, P: Proposer + Sync> Round<'a, P> {
             let topic = DeletedTopic { instance: at.clone(), at: clock::now(), uncopied, is_copy_closed };
             self.commit(ChoreCommand::Deleted { stream: stream.id, topic }).await;
         }
+    }
+
+    /// True right after a failover. The topic may have been missing before it, so nobody has given up its messages.
+    fn may_have_lacked_as_standby(&self, stream: &Stream) -> bool {
+        let failover = self.link.extensions.lost_at.filter(|at| !self.link.has_drained() && stream.created_at < *at);
+        failover.is_some_and(|at| clock::now().0.saturating_sub(at.0) < NOTICED_WITHIN)
     }
 
     /// Brokers of the primary that must confirm the deletion of a topic. Empty if it is missing for another reason: it

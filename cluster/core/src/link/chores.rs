@@ -36,6 +36,8 @@ pub enum ChoreCommand {
     ForgetGroups { link: LinkId, groups: BTreeSet<String> },
     /// Restarts the partitions of a stream, which then compare the last message that they have read or written.
     CheckSource { stream: StreamId },
+    /// A failover has gone to an instance that lacks the source topic of this stream.
+    CopyAgain { stream: StreamId },
 }
 
 impl Link {

@@ -14,10 +14,6 @@ use crate::source_queue::QueuePhase;
 use crate::stream::{DesiredState, Stream};
 use crate::topic::{QueueId, StartPosition};
 
-/// Time in which a missing topic is noticed, in ms. So soon after a failover, the instance may have lacked it as a
-/// standby already, and nobody has given up its messages.
-const NOTICED_WITHIN: i64 = 30_000;
-
 impl State {
     pub(super) fn do_chore(&mut self, command: &ChoreCommand, entry: Entry) -> Outcome {
         let done = match command {
@@ -29,6 +25,7 @@ impl State {
             ChoreCommand::Retarget { stream } => self.retarget(*stream, entry),
             ChoreCommand::ForgetGroups { link, groups } => self.forget_groups(*link, groups),
             ChoreCommand::CheckSource { stream } => self.check_source(*stream),
+            ChoreCommand::CopyAgain { stream } => self.copy_again(*stream, entry),
         };
         Outcome::Recorded { refused: usize::from(done.is_none()) }
     }
@@ -76,6 +73,20 @@ impl State {
         Some(())
     }
 
+    /// Replaces the streams of a topic. The new ones create it where it is missing.
+    fn copy_again(&mut self, id: StreamId, entry: Entry) -> Option<()> {
+        let stream = self.stream_by_id(id)?;
+        let is_current = |link: &&Link| !link.is_moving() && link.spec.selects_stream(stream);
+        let mut link = self.link_of_stream(stream).filter(is_current)?.clone();
+        for name in self.streams_of_topic(&link, &stream.link.as_ref()?.topic) {
+            let stream = self.streams.get(&name)?.clone();
+            self.reset_stream(&mut link, &stream);
+        }
+        link.extensions.reset_at = Some(entry.at);
+        self.keep_changed(link, entry);
+        Some(())
+    }
+
     /// Removes the streams of a deleted topic, and returns the link without it.
     fn without_deleted(&mut self, (id, topic, noticed): (LinkId, &str, Timestamp)) -> Option<Link> {
         let mut link = self.link_by_id(id).filter(|link| link.is_draining() || !link.is_moving())?.clone();
@@ -98,10 +109,7 @@ impl State {
         link.extensions.pending.insert(topic.clone(), ());
         let with_copies = self.brokers_of_link(&link, &other).into_iter().map(str::to_owned).collect();
         link.extensions.brokers.insert(other.clone(), with_copies);
-        let since_failover = link.extensions.lost_at.map(|at| deleted.2.0.saturating_sub(at.0));
-        if link.has_drained() || !since_failover.is_some_and(|time| (0..NOTICED_WITHIN).contains(&time)) {
-            link.extensions.given_up.insert(topic, (other, entry.at));
-        }
+        link.extensions.given_up.insert(topic, (other, entry.at));
         link.extensions.reset_at = Some(entry.at);
         super::refill::expect_gaps(&mut link, &standby, entry);
         if *at == standby {

@@ -163,7 +163,7 @@ impl State {
         link.extensions.reset_at = Some(entry.at);
     }
 
-    fn reset_stream(&mut self, link: &mut Link, stream: &Stream) {
+    pub(super) fn reset_stream(&mut self, link: &mut Link, stream: &Stream) {
         if let Some(member) = stream.link.as_ref().filter(|_| !stream.keeps_delayed() && !stream.extensions.is_deleted)
         {
             link.extensions.pending.insert(member.topic.clone(), ());

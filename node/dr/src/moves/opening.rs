@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::links::liveness::if_gone;
 use crate::links::routes::{Routes, Table, Tables, read_table};
-use crate::links::scope::{has_moved, topics_at, topics_to_open};
+use crate::links::scope::{has_moved, topics_to_close, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters, content};
 use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
@@ -89,18 +89,21 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     /// Sets back the offsets of lost copies at the new primary, before new messages hide them.
     async fn clamp_before_failover(&self, view: &State, link: &Link) {
         let at = &link.primary;
+        let warn = || tracing::warn!(link = %link.spec.name, %at, "a failover goes on without a check for lost copies");
         // The link misses copies only while its source answers.
-        if link.unopened().is_none()
-            && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up())
-            && let Ok(Ok(lost)) = timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await
-        {
-            try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await;
+        if link.unopened().is_none() && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up()) {
+            match timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await {
+                Ok(Ok(lost)) => try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await,
+                _ => warn(),
+            }
         }
         // These have no checkpoints that would show a loss, and their comparison waits for the lost primary.
         let waiting =
             view.selected_streams_from(link, link.standby()).filter(|stream| stream.comparing_since().is_some());
         let topics = waiting.map(|stream| stream.spec.target.topic.clone()).collect();
-        let _tried = timeout(LOSS_TIMEOUT, try_clamp(&self.instances, link, at, topics, Loss::Possible)).await;
+        timeout(LOSS_TIMEOUT, try_clamp(&self.instances, link, at, topics, Loss::Possible))
+            .await
+            .unwrap_or_else(|_| warn());
     }
 
     /// Opens what a failover could not open at its beginning.
@@ -147,7 +150,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         writable: bool,
     ) -> Result<Changed, String> {
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
-        let topics = Vec::from_iter(if writable { topics_to_open(view, link, at) } else { topics_at(view, link, at) });
+        let topics =
+            Vec::from_iter(if writable { topics_to_open(view, link, at) } else { topics_to_close(view, link, at) });
         let change = Change {
             client: &client,
             topics: &topics,
