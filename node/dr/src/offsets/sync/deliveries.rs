@@ -91,3 +91,26 @@ fn may_follow(record: &Record, first: &Record, period: &Range<i64>) -> bool {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use causeway_core::ids::Timestamp;
+    use causeway_replication::memory::{MemoryQueue, message};
+    use causeway_test_support::two_streams::{name, with_a_bus};
+
+    use super::*;
+
+    #[test]
+    fn a_delayed_message_may_follow_all_that_was_stored_until_the_failover_delivered_it() {
+        let mut link = with_a_bus("qingdao").links[&name("dr")].clone();
+        (link.spec.delayed, link.extensions.lost_at) = (true, Some(Timestamp(10_000)));
+        link.extensions.delivered_until = Some(Timestamp(30_000));
+        let queue = MemoryQueue::default();
+        queue.append_all([message(0)]);
+        let stored = |at| Record { born_timestamp: at, store_timestamp: at, ..queue.record(0) };
+        let delayed = Record { properties: Bytes::from("DELAY\x013\x02"), ..stored(1_000) };
+        let follows = |at| may_follow(&delayed, &stored(at), &period(&link).unwrap());
+        assert_eq!([12_000, 29_000, 36_000].map(follows), [true, true, false]);
+    }
+}
