@@ -52,14 +52,13 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             ));
         }
         // A reset at the primary counts, and so do commits there that no comparison has seen happen.
-        let is_reset = !judgement.gone_back.is_empty()
-            && !judgement.due.iter().any(|(standing, _)| self.has_begun_again(standing));
+        let due_at = |broker| judgement.due.iter().map(|(at, _)| at).filter(move |at| at.place.queue.broker == broker);
+        // Offsets also go back with a queue that begins again. A loss at another broker does not explain them.
+        let is_reset = judgement.gone_back.iter().any(|broker| !due_at(&**broker).any(|at| self.has_begun_again(at)));
         let is_moved = judgement.is_moved || (is_reset || judgement.has_advanced) && self.link.is_closed(source);
         if is_moved {
-            // Offsets also go back with a queue that begins again. A loss at another broker does not explain them.
-            for (standing, _) in
-                judgement.due.iter().filter(|(at, _)| judgement.gone_back.contains(&at.place.queue.broker))
-            {
+            // The way back may have yet to notice such a loss.
+            for standing in judgement.gone_back.iter().flat_map(|broker| due_at(broker)) {
                 let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
                 let checked = self.expect_copies(&queue, standing).and_then(|()| self.expect_originals(ends, standing));
                 if let Err(RequestError { why, .. }) = Box::pin(checked).await {
