@@ -3,7 +3,16 @@
 //! They show who moved a group there: if the target has another offset than the one written last, its consumers did.
 //! Each partition keeps those of its target queue, so they belong to the owner that writes them.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
+
+use crate::shared_map::SharedMap;
+use crate::topic::{Endpoint, QueueId};
+
+/// Written offsets by target queue and group.
+pub type WrittenOffsets = SharedMap<(Endpoint, QueueId), Arc<BTreeMap<String, WrittenOffset>>>;
 
 /// Maximum number of written offsets in a cluster. Keeps the snapshot of the state at a readable size.
 pub const MAXIMUM_GROUP_OFFSETS: usize = 200_000;

@@ -22,6 +22,7 @@ use crate::about::About;
 use crate::delivery::Delivery;
 use crate::extension::extensions;
 use crate::failover_rule::FailoverRule;
+use crate::group_offset::WrittenOffsets;
 use crate::ids::{LinkId, Timestamp};
 use crate::name::{MAXIMUM_NAME_BYTES, Name, plain};
 use crate::objective::Objective;
@@ -380,6 +381,8 @@ extensions! {
         821 => accepted_skips: u64,
         /// Time until which the latest failover has delivered delayed messages.
         822 => delivered_until: Option<Timestamp>,
+        /// Offsets that it had written at the primary before a refill, until the new partitions take them.
+        823 => written_before_refill: WrittenOffsets,
     }
 }
 

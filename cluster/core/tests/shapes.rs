@@ -2,17 +2,23 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)] // A helper of a test fails the test.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
+use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition};
+use causeway_core::fault::Fault;
+use causeway_core::group_offset::WrittenOffset;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
 use causeway_core::instance::InstanceSpec;
-use causeway_core::link::{ComparedStream, Direction, Link, LinkSpec, Pattern, RecoveryCommand, Selection};
+use causeway_core::link::{
+    ComparedPartition, ComparedStream, Direction, Link, LinkSpec, Pattern, RecoveryCommand, Selection,
+};
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind::{self, Failover, Switchover};
 use causeway_core::outcome::{MoveRefusal, Outcome, Refusal, ShapeRefusal, SwitchRefusal};
+use causeway_core::partition::RaisedFault;
 use causeway_core::state::State;
-use causeway_core::topic::{Endpoint, StartPosition};
+use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 
 fn name(text: &str) -> Name {
     Name::new(text).unwrap()
@@ -101,6 +107,12 @@ impl Replica {
 
     /// Ends all operations and comparisons.
     fn settle(&mut self) {
+        self.start_streams();
+        self.apply(self.comparison());
+    }
+
+    /// Ends all operations, and creates the streams that are missing.
+    fn start_streams(&mut self) {
         while let Some((link, operation)) =
             self.state.links.values().find_map(|link| Some((link.id, link.operation.clone()?)))
         {
@@ -112,12 +124,29 @@ impl Replica {
                 self.apply(Command::FollowTopic { link: link.id, found });
             }
         }
-        self.apply(self.comparison());
+    }
+
+    /// Gives each stream one partition.
+    fn add_partitions(&mut self) {
+        let queue = QueueId { broker: "broker".to_owned(), queue: 0 };
+        for stream in Vec::from_iter(self.state.streams.values().map(|stream| stream.id)) {
+            let partitions = vec![NewPartition { source: queue.clone(), target: queue.clone() }];
+            self.apply(Command::AddPartitions { stream, partitions });
+        }
     }
 
     fn comparison(&self) -> Command {
         let streams = self.state.streams.values().filter_map(|stream| {
-            Some(ComparedStream { stream: stream.id, since: stream.comparing_since()?, partitions: Vec::new() })
+            let partitions = self.state.partitions_of(stream.id).map(|(id, _)| ComparedPartition {
+                partition: id.clone(),
+                overlap: Default::default(),
+                fingerprint: None,
+            });
+            Some(ComparedStream {
+                stream: stream.id,
+                since: stream.comparing_since()?,
+                partitions: partitions.collect(),
+            })
         });
         Command::Recovery(RecoveryCommand::Compared { streams: streams.collect() })
     }
@@ -281,6 +310,50 @@ fn a_refill_is_refused_while_another_link_moves_its_topics() {
     replica.settle();
     assert_eq!(replica.apply(refill), Outcome::Done);
     assert!(replica.state.is_comparing(&replica.link("ab")));
+}
+
+#[test]
+fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
+    fn refill(replica: &mut Replica) {
+        assert_eq!(replica.apply(Command::Recovery(RecoveryCommand::Refill { link: name("ab") })), Outcome::Done);
+        replica.start_streams();
+        replica.add_partitions();
+    }
+    // The instances that have written offsets in the end.
+    let kept_at = |version, acts: fn(&mut Replica)| {
+        let mut replica = Replica::new(version, &["ab"]);
+        replica.moved("ab", Switchover);
+        replica.add_partitions();
+        let written = Arc::new(BTreeMap::from([("billing".to_owned(), WrittenOffset { offset: 3, replaced: None })]));
+        replica.state.partitions.values_mut().for_each(|partition| partition.group_offsets = Arc::clone(&written));
+        acts(&mut replica);
+        replica.start_streams();
+        replica.add_partitions();
+        assert_eq!(replica.apply(replica.comparison()), Outcome::Recorded { refused: 0 });
+        assert!(replica.link("ab").extensions.written_before_refill.is_empty());
+        let kept = replica.state.partitions.iter().filter(|(_, partition)| partition.group_offsets == written);
+        String::from_iter(
+            kept.map(|(id, _)| replica.state.stream_by_id(id.stream).unwrap().spec.target.instance.as_str()),
+        )
+    };
+    assert_eq!(kept_at(CURRENT_VERSION, refill), "b");
+    assert_eq!(kept_at(CURRENT_VERSION, |replica| (0..2).for_each(|_| refill(replica))), "b");
+    assert_eq!(kept_at(7, refill), "");
+    let after_a_fault = kept_at(CURRENT_VERSION, |replica| {
+        let fault = RaisedFault { fault: Fault::SourceRolledBack { copied: 3, maximum: 0 }, since: Timestamp(1) };
+        replica.state.partitions.values_mut().last().unwrap().fault = Some(fault);
+        refill(replica);
+    });
+    let before_a_loss = kept_at(CURRENT_VERSION, |replica| {
+        refill(replica);
+        let streams = replica.state.streams.values().map(|stream| stream.id).collect();
+        replica.apply(Command::Recovery(RecoveryCommand::NoteLoss { instance: name("a"), streams }));
+    });
+    let before_a_failover = kept_at(CURRENT_VERSION, |replica| {
+        refill(replica);
+        assert_eq!(replica.begin("ab", Failover), None);
+    });
+    assert_eq!([after_a_fault, before_a_loss, before_a_failover], ["", "", ""]);
 }
 
 #[test]

@@ -65,9 +65,7 @@ impl State {
         let extensions = &mut self.links.get_mut(&member.link)?.extensions;
         extensions.pending.remove(&member.topic);
         extensions.deleted.insert(member.topic.clone(), deleted.clone());
-        if !self.is_comparing(self.links.get(&member.link)?) {
-            self.links.get_mut(&member.link)?.extensions.brokers.clear();
-        }
+        self.end_comparison(&member.link);
         let values = [("topic", member.topic), ("uncopied_messages", deleted.uncopied.to_string())];
         self.audit_own("link.topic_deleted", &member.link, &values, entry);
         Some(())

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use super::State;
 use crate::command::GroupOffsets;
-use crate::group_offset::{MAXIMUM_GROUP_OFFSETS, MAXIMUM_GROUP_OFFSETS_PER_COMMAND, WrittenOffset};
+use crate::group_offset::{MAXIMUM_GROUP_OFFSETS, MAXIMUM_GROUP_OFFSETS_PER_COMMAND, WrittenOffset, WrittenOffsets};
 use crate::ids::{NodeId, StreamId};
+use crate::link::Link;
 use crate::outcome::{Limit, Outcome, Refusal};
+use crate::stream::Stream;
 
 impl State {
     /// Accepts or rejects the offsets of each partition on their own: only its current owner writes them. If there are
@@ -35,6 +37,41 @@ impl State {
         Ok(Outcome::Recorded { refused })
     }
 
+    /// The written offsets that outlast a refill: those at the primary, which stays as it is. Without them, a group
+    /// that is reset there meanwhile would look like one that has advanced at the standby.
+    pub(super) fn offsets_to_keep(&self, link: &Link) -> WrittenOffsets {
+        let mut kept =
+            if is_refilling(link) { link.extensions.written_before_refill.clone() } else { WrittenOffsets::default() };
+        // Offsets also go back with a loss, which the new partitions would not know of.
+        let has_fault = |stream: &Stream| self.partitions_of(stream.id).any(|(_, part)| part.fault.is_some());
+        for stream in self.selected_streams_from(link, link.standby()).filter(|_| link.is_closed(link.standby())) {
+            if has_fault(stream) || self.opposite_of(stream).is_some_and(has_fault) {
+                continue;
+            }
+            for (_, partition) in self.partitions_of(stream.id).filter(|(_, part)| !part.group_offsets.is_empty()) {
+                let queue = (stream.spec.target.clone(), partition.target.clone());
+                if !kept.contains_key(&queue) {
+                    kept.insert(queue, Arc::clone(&partition.group_offsets));
+                }
+            }
+        }
+        kept
+    }
+
+    /// Gives the offsets that a refill has kept to the first new partition of each target queue.
+    pub(super) fn restore_group_offsets(&mut self, stream: &Stream) -> Option<()> {
+        let (name, ids) = (&stream.link.as_ref()?.link, self.partition_ids(stream.id));
+        self.links.get(name).filter(|link| is_refilling(link) && !link.extensions.written_before_refill.is_empty())?;
+        let kept = &mut self.links.get_mut(name)?.extensions.written_before_refill;
+        for id in ids {
+            let partition = self.partitions.get_mut(&id)?;
+            if let Some(offsets) = kept.remove(&(stream.spec.target.clone(), partition.target.clone())) {
+                partition.group_offsets = offsets;
+            }
+        }
+        Some(())
+    }
+
     /// Removes the written offsets of a stream that no longer belongs to a link.
     pub(super) fn forget_group_offsets(&mut self, stream: StreamId) {
         for id in self.partition_ids(stream) {
@@ -42,6 +79,12 @@ impl State {
             partition.group_offsets = Arc::default();
         }
     }
+}
+
+/// True if neither a loss nor a move has followed the refill that an operator asked for.
+fn is_refilling(link: &Link) -> bool {
+    let past = &link.extensions;
+    link.is_refill_asked() && past.moved_at.max(past.lost_at) < past.refilled_at
 }
 
 /// Returns the number of offsets for which there is no room.

@@ -45,7 +45,9 @@ impl State {
     }
 
     fn refill(&mut self, link: &Name, waits_for: impl Fn(&Name, &str) -> bool, entry: Entry) -> Result<(), Refusal> {
-        let standby = self.expect_refillable(link)?.standby().clone();
+        let before = self.expect_refillable(link)?;
+        let (standby, written) =
+            (before.standby().clone(), entry.has_deadlines().then(|| self.offsets_to_keep(before)));
         let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
         self.note_loss(&standby, &streams, entry);
         self.links.entry(link.clone()).and_modify(|link| {
@@ -54,6 +56,7 @@ impl State {
                 !brokers.is_empty()
             });
             link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
+            link.extensions.written_before_refill = written.unwrap_or_default();
         });
         Ok(())
     }
@@ -298,6 +301,7 @@ impl State {
         for ComparedStream { stream: id, partitions, .. } in compared {
             let Some(mut stream) = self.stream_by_id(*id).cloned() else { continue };
             partitions.iter().for_each(|found| self.take_overlap(&stream, found, entry.at));
+            self.restore_group_offsets(&stream);
             if stream.desired == DesiredState::Running
                 && self.partitions_of(*id).any(|(_, partition)| partition.lacking() > 0)
             {
@@ -306,14 +310,25 @@ impl State {
             stream.extensions.comparing_since = None;
             stream.restart_partitions();
             self.streams.insert(stream.spec.name.clone(), stream.clone());
-            if let Some(link) = self
-                .link_of_stream(&stream)
-                .filter(|link| !link.extensions.brokers.is_empty() && !self.is_comparing(link))
-            {
-                self.links.entry(link.spec.name.clone()).and_modify(|link| link.extensions.brokers.clear());
+            if let Some(member) = &stream.link {
+                self.end_comparison(&member.link);
             }
         }
         Outcome::Recorded { refused: 0 }
+    }
+
+    /// Drops what a link has kept for its new streams, once none of them waits.
+    pub(super) fn end_comparison(&mut self, name: &Name) {
+        let is_over = |link: &Link| {
+            let has_kept = !link.extensions.brokers.is_empty() || !link.extensions.written_before_refill.is_empty();
+            has_kept && !self.is_comparing(link)
+        };
+        if self.links.get(name).is_some_and(is_over) {
+            self.links.entry(name.clone()).and_modify(|link| {
+                link.extensions.brokers.clear();
+                link.extensions.written_before_refill.clear();
+            });
+        }
     }
 
     fn take_overlap(

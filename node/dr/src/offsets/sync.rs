@@ -104,8 +104,8 @@ struct SyncState {
 type Due<'a> = Vec<(&'a GroupTopic, Judgement, Option<String>)>;
 
 impl SyncState {
-    /// Forgets what a reset of the link has outdated. A refill leaves the primary as it is, and only the noted offsets
-    /// show that a group was set back there meanwhile.
+    /// Forgets what a reset of the link has outdated. A refill leaves the primary as it is, and the noted offsets
+    /// show that a group was set back there meanwhile, also in queues without a committed record.
     fn follow_reset(&mut self, link: &Link, (source, _): CopyDirection<'_>) {
         if self.reset_at != link.extensions.reset_at {
             let old = std::mem::replace(self, Self { reset_at: link.extensions.reset_at, ..Self::default() });
@@ -239,7 +239,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let looks = &comparison.groups;
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
         let now = self.keeping.proposer.view();
-        let Some(link) = self.same_link(&now) else { return Ok(None) };
+        let Some(link) = self.same_link(&now) else {
+            memory.compared = Compared::default();
+            return Ok(None);
+        };
         let new = first_homes(&now, link, self.way, looks);
         // Their offsets may be those of a deleted topic with the same name.
         let at_standby = BTreeSet::from_iter(new.iter().filter(|(_, home)| link.is_closed(home)).map(|(at, _)| at));
@@ -416,9 +419,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         self.settle(moved, true).await
     }
 
-    /// None after a reset. That drops the records of written offsets, which then look like those of consumers.
+    /// None after a reset. That drops the records of written offsets, which then look like those of consumers. Also
+    /// none once topics have gone to another link: their groups would look new here, and get the wrong home.
     fn same_link<'b>(&self, now: &'b State) -> Option<&'b Link> {
-        now.link_by_id(self.link.id).filter(|link| link.extensions.reset_at == self.link.extensions.reset_at)
+        let (reset_at, spec) = (self.link.extensions.reset_at, &self.link.spec);
+        now.link_by_id(self.link.id).filter(|link| link.extensions.reset_at == reset_at && link.spec.selects_like(spec))
     }
 
     async fn settle(&self, homes: BTreeMap<GroupTopic, Name>, seen: bool) -> Result<(), RequestError> {
