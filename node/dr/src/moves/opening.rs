@@ -89,12 +89,16 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     /// Sets back the offsets of lost copies at the new primary, before new messages hide them.
     async fn clamp_before_failover(&self, view: &State, link: &Link) {
         let at = &link.primary;
-        let warn = || tracing::warn!(link = %link.spec.name, %at, "a failover goes on without a check for lost copies");
+        let warn = |why: &str| {
+            tracing::warn!(link = %link.spec.name, %at, why, "a failover goes on without a check for lost copies");
+        };
+        let late = || warn(&format!("the check took longer than {} s", LOSS_TIMEOUT.as_secs()));
         // The link misses copies only while its source answers.
         if link.unopened().is_none() && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up()) {
             match timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await {
                 Ok(Ok(lost)) => try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await,
-                _ => warn(),
+                Ok(Err(failure)) => warn(&failure.why),
+                Err(_) => late(),
             }
         }
         // These have no checkpoints that would show a loss, and their comparison waits for the lost primary.
@@ -103,7 +107,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         let topics = waiting.map(|stream| stream.spec.target.topic.clone()).collect();
         timeout(LOSS_TIMEOUT, try_clamp(&self.instances, link, at, topics, Loss::Possible))
             .await
-            .unwrap_or_else(|_| warn());
+            .unwrap_or_else(|_| late());
     }
 
     /// Opens what a failover could not open at its beginning.
