@@ -1,6 +1,6 @@
 //! Consumer groups. They use the brokers of one instance, and the operator moves them as the guide says.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_rocketmq::wire::code::request;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use crate::api::items;
 use crate::history::Feature;
 use crate::ledger::{Account, Holdings, Ids, id_of};
 use crate::outcome::{Checked, Checker};
-use crate::wire::{HEARTBEAT, Wire, carrying, frame};
+use crate::wire::{HEARTBEAT, Queue, Wire, carrying, frame};
 
 /// Time in which an offset is synced, and reaches the disk and the slave of its broker.
 const SAVING_SECONDS: u64 = 10;
@@ -35,6 +35,8 @@ pub(super) struct Consumer {
     reset_at: Option<Instant>,
     /// True from a loss of its offsets until it has got a message at a primary.
     has_lost_offsets: bool,
+    /// Its offsets at the brokers of its instance that were killed, by their addresses.
+    before_kill: BTreeMap<String, Vec<(Queue, i64)>>,
 }
 
 /// A group that finds no offset after a move begins at the end of the queue, as Apache's consumers do by default.
@@ -137,6 +139,33 @@ impl Life {
                 self.consumers[group].reset_at.is_some_and(|time| time.elapsed().as_secs() < SAVING_SECONDS);
             if self.home(group) == Some(at) || is_recent && self.primary_for(group) == at {
                 self.account(group).again.clear();
+            }
+        }
+    }
+
+    pub(super) async fn note_offsets_before_kill(&mut self, at: usize, broker: usize) {
+        for group in Vec::from_iter(GROUPS.into_iter().filter(|group| self.home(group) == Some(at))) {
+            let mut offsets = Vec::new();
+            for queue in self.queues_of(at, broker, topics_of(group)).await {
+                let offset = self.admin.committed(&queue, group).await.unwrap_or(0);
+                offsets.push((queue, offset));
+            }
+            let address = self.world.broker_address(at, broker);
+            self.consumer(group).before_kill.insert(address, offsets);
+        }
+    }
+
+    /// A killed broker returns with earlier offsets, which are higher if a group was deleted or its topic created again
+    /// since. Its groups skip the messages in between without Causeway too.
+    pub(super) async fn excuse_restored_offsets(&mut self, at: usize, broker: usize) {
+        let address = self.world.broker_address(at, broker);
+        for group in Vec::from_iter(self.consumers.keys().copied()) {
+            let offsets = self.consumer(group).before_kill.remove(&address);
+            for (queue, before) in offsets.filter(|_| self.home(group) == Some(at)).unwrap_or_default() {
+                let Some(now) = self.admin.committed(&queue, group).await.filter(|now| *now > before) else { continue };
+                let (records, _) = self.admin.read(&queue, before, usize::MAX).await;
+                let passed = records.iter().filter(|record| record.queue_offset < now).filter_map(id_of);
+                self.account(group).excused.extend(passed);
             }
         }
     }

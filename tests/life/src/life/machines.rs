@@ -22,6 +22,7 @@ impl Life {
     async fn start_broker(&mut self, at: usize, broker: usize) {
         self.world.change_broker(at, broker, BrokerChange::Start).await;
         self.instances[at].brokers[broker] = BrokerState::Running;
+        self.excuse_restored_offsets(at, broker).await;
         self.set_password(at).await;
         self.clear_old_offsets(at).await;
         self.unsettle();
@@ -29,6 +30,9 @@ impl Life {
 
     pub(super) async fn end_broker(&mut self, at: usize, broker: usize, change: BrokerChange) {
         let address = self.world.broker_address(at, broker);
+        if matches!(change, BrokerChange::Kill) {
+            self.note_offsets_before_kill(at, broker).await;
+        }
         self.world.change_broker(at, broker, change).await;
         self.instances[at].brokers[broker] = BrokerState::Down;
         let consumers = self.consumers.values_mut().filter_map(|consumer| consumer.wire.as_mut());
