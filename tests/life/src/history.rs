@@ -159,6 +159,11 @@ impl fmt::Display for History {
     }
 }
 
+/// The lines of a file with their numbers, without comments.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)).filter(|(_, line)| !line.starts_with('#'))
+}
+
 impl FromStr for Step {
     type Err = String;
 
@@ -190,8 +195,7 @@ impl FromStr for History {
 
     /// The error has a line for each fault.
     fn from_str(text: &str) -> Result<Self, String> {
-        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
-        let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let mut lines = lines(text).filter(|(_, line)| !line.is_empty());
         let ((number, first), mut faults) = (lines.next().unwrap_or((1, "")), Vec::new());
         let mut note = |number: usize, fault: String| faults.push(format!("line {number}: {fault}"));
         let setup = first.parse().map_err(|fault| note(number, fault));

@@ -15,6 +15,7 @@ mod life;
 mod marks;
 mod outcome;
 mod real;
+mod scenario;
 mod search;
 mod simulated;
 mod store;
@@ -24,6 +25,7 @@ mod world;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::str::FromStr;
 use std::sync::Mutex;
 use std::time::Instant;
 
@@ -35,6 +37,7 @@ use crate::act::Act;
 use crate::history::{Feature, History, Setup};
 use crate::marks::Marks;
 use crate::outcome::Outcome;
+use crate::scenario::Scenario;
 use crate::search::{attempt, in_parallel, shrink};
 use crate::simulated::Defect;
 use crate::world::World;
@@ -63,6 +66,9 @@ enum Command {
         /// Draw only steps of these saved histories
         #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["acts", "pairs"])]
         like: Vec<PathBuf>,
+        /// Draw only histories of these scenarios
+        #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["acts", "like", "pairs"])]
+        scenarios: Vec<PathBuf>,
         /// Then go on until each ordered pair of acts has taken place
         #[arg(long, conflicts_with = "acts")]
         pairs: bool,
@@ -133,11 +139,15 @@ struct Batch {
 fn main() -> ExitCode {
     let marks = Mutex::<Marks>::default();
     let has_passed = match Command::parse() {
-        Command::Search { first, seeds, seconds, acts, like, pairs, batch } => {
+        Command::Search { first, seeds, seconds, acts, like, scenarios, pairs, batch } => {
             let (began, end) = (Instant::now(), first + seeds);
             let like = Vec::from_iter(like.iter().map(|file| read(file)));
-            let draw =
-                |seed| if like.is_empty() { History::draw(seed, &acts) } else { History::draw_like(seed, &like) };
+            let scenarios = Vec::from_iter(scenarios.iter().map(|file| read(file)));
+            let draw = |seed| match () {
+                () if !like.is_empty() => History::draw_like(seed, &like),
+                () if !scenarios.is_empty() => Scenario::draw(seed, &scenarios),
+                () => History::draw(seed, &acts),
+            };
             let drawn = (first..end).map(draw);
             let aimed =
                 (end..end + PAIR_TRIES).filter(|_| pairs).map_while(|seed| marks.lock().unwrap().draw_missing(seed));
@@ -170,9 +180,9 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(!has_passed))
 }
 
-fn read(file: &Path) -> History {
-    let history = fs::read_to_string(file).map_err(|error| error.to_string()).and_then(|text| text.parse());
-    history.unwrap_or_else(|error| {
+fn read<T: FromStr<Err = String>>(file: &Path) -> T {
+    let parsed = fs::read_to_string(file).map_err(|error| error.to_string()).and_then(|text| text.parse());
+    parsed.unwrap_or_else(|error| {
         eprintln!("{}: {error}", file.display());
         std::process::exit(2)
     })

@@ -17,6 +17,13 @@ fn with_history(history: &str, command: &str) -> Result<String, String> {
     life(command.split(' ').chain(file.path().to_str()))
 }
 
+fn with_files(command: &str, folder: &str) -> Result<String, String> {
+    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
+    let mut files = Vec::from_iter(folder.map(|file| file.unwrap().path().display().to_string()));
+    files.sort();
+    life(command.split(' ').chain(files.iter().map(String::as_str)))
+}
+
 #[track_caller]
 fn passed(result: Result<String, String>) -> String {
     result.unwrap_or_else(|output| panic!("{output}"))
@@ -29,10 +36,29 @@ fn random_histories_pass() {
 
 #[test]
 fn the_histories_of_mended_faults_pass() {
-    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("histories")).unwrap();
-    let files = Vec::from_iter(folder.map(|file| file.unwrap().path().display().to_string()));
-    assert!(!files.is_empty());
-    passed(life(["check"].into_iter().chain(files.iter().map(String::as_str))));
+    passed(with_files("check", "histories"));
+}
+
+#[test]
+fn histories_of_the_scenarios_pass() {
+    passed(with_files("search --seeds 2 --scenarios", "scenarios"));
+}
+
+#[test]
+fn a_scenario_keeps_the_order_of_its_paragraphs_and_the_arguments_that_it_gives() {
+    let scenario = "rule\n\nsend 40, traffic | send 40, traffic\n-\n\nquiet";
+    let found = with_history(scenario, "search --seeds 1 --defect=copy-twice --scenarios").unwrap_err();
+    let history = Vec::from_iter(found.lines().skip(1).take_while(|line| !line.is_empty()));
+    let [setup, send, traffic, quiet] = history[..] else { panic!("{found}") };
+    assert!(setup.ends_with(" rule") && send.starts_with("send ") && send.contains(" 40 +"), "{found}");
+    assert!(traffic.starts_with("traffic +") && quiet.starts_with("quiet +"), "{found}");
+}
+
+#[test]
+fn a_bad_scenario_gets_all_its_faults() {
+    let found = with_history("moon\n\nsend 4 orders\nquiet | nap\nquiet", "search --scenarios").unwrap_err();
+    assert!(["line 1: ", "line 3: ", "line 4: "].iter().all(|line| found.contains(line)), "{found}");
+    assert!(!found.contains("line 5"), "{found}");
 }
 
 #[test]
