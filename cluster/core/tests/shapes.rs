@@ -353,7 +353,11 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         refill(replica);
         assert_eq!(replica.begin("ab", Failover), None);
     });
-    assert_eq!([after_a_fault, before_a_loss, before_a_failover], ["", "", ""]);
+    let before_a_restore = kept_at(CURRENT_VERSION, |replica| {
+        refill(replica);
+        replica.state.reset_for_restore(0, Timestamp(0));
+    });
+    assert_eq!([after_a_fault, before_a_loss, before_a_failover, before_a_restore], [""; 4]);
 }
 
 #[test]

@@ -61,6 +61,7 @@ impl State {
             let era = era.max((partition.epoch.0 / ERA_LENGTH).saturating_add(1));
             partition.epoch = Epoch(era.saturating_mul(ERA_LENGTH).saturating_add(EPOCH_JUMP.saturating_mul(times)));
         }
+        self.links.values_mut().for_each(|link| link.extensions.written_before_refill.clear());
         self.highest_node = NodeId(self.highest_node.0.saturating_add(NODE_JUMP.saturating_mul(times)));
         self.highest_node
     }
