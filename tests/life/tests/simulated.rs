@@ -20,6 +20,7 @@ fn with_history(history: &str, command: &str) -> Result<String, String> {
 fn with_files(command: &str, folder: &str) -> Result<String, String> {
     let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let mut files = Vec::from_iter(folder.map(|file| file.unwrap().path().display().to_string()));
+    assert!(!files.is_empty());
     files.sort();
     life(command.split(' ').chain(files.iter().map(String::as_str)))
 }
