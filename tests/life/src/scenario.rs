@@ -42,7 +42,7 @@ impl Scenario {
     /// Draws a history from one of some scenarios.
     pub(crate) fn draw(seed: u64, scenarios: &[Self]) -> History {
         let mut random = Random::new(seed);
-        let scenario = &scenarios[random.draw() as usize % scenarios.len()];
+        let scenario = choose(scenarios, &mut random);
         let releases = Setup::draw(seed, &mut random).features;
         let releases = &releases & &BTreeSet::from([Feature::OldPrimary, Feature::OldStandby]);
         let features = choose(&scenario.features, &mut random).iter().copied().chain(releases).collect();
@@ -58,8 +58,8 @@ impl Scenario {
     }
 }
 
-fn choose<'a, T>(choice: &'a Choice<T>, random: &mut Random) -> &'a [T] {
-    &choice[random.draw() as usize % choice.len()]
+fn choose<'a, T>(items: &'a [T], random: &mut Random) -> &'a T {
+    random.pick(&Vec::from_iter(items)).unwrap()
 }
 
 impl PartialStep {
