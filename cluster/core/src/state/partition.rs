@@ -194,6 +194,9 @@ impl State {
             return Err(Refusal::FaultChanged(raised.fault));
         }
         let (was_compared, was_filling) = (partition.overlap().is_some(), partition.lacking() > 0);
+        let was_just_compared = partition.overlap().zip(partition.checkpoint.as_ref()).is_some_and(|(found, done)| {
+            !found.spans.is_empty() && found.compared.is_empty() && done.source_next == found.compared.start
+        });
         match resolution {
             Resolution::Retry => {}
             Resolution::Skip => {
@@ -224,8 +227,10 @@ impl State {
         partition.resolved.push(ResolvedFault { fault: raised.fault, resolution, at });
         let epoch = partition.epoch;
         let has_lost_overlap = was_compared && partition.overlap().is_none();
-        if self.has_deadlines() && self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some() {
-            // A comparison that is under way has read the old position.
+        let is_comparing = self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some();
+        if self.has_deadlines() && (is_comparing || was_just_compared && has_lost_overlap) {
+            // A comparison that is under way has read the old position. One that has just ended may have read the new
+            // queue: the way back leaves out the messages that it found, and only the spans keep groups before them.
             self.compare(id.stream, at);
         }
 
@@ -236,7 +241,7 @@ impl State {
             // It does not know which of the messages that come back to its source are at the target already.
             self.compare_if_fed(id.stream, |spec| &spec.source, at);
         }
-        if was_filling {
+        if was_filling || has_lost_overlap {
             self.compare_if_fed(id.stream, |spec| &spec.target, at);
         }
         Ok(Outcome::NewEpoch(epoch))
