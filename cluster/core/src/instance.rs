@@ -146,6 +146,8 @@ extensions! {
         703 => replaced_by: Option<Name>,
         /// Brokers that deleted links have used. The next link waits for them, to compare their messages.
         801 => unlinked_brokers: BTreeSet<String>,
+        /// The last loss that has included its delayed messages, 0 for none. Only set if a later one has not.
+        802 => delayed_lost_at: Option<Timestamp>,
     }
 }
 
@@ -154,5 +156,16 @@ impl Instance {
     #[must_use]
     pub fn new(spec: InstanceSpec, identity: InstanceIdentity, version: u64, created_at: Timestamp) -> Self {
         Self { spec, identity, version, created_at, brokers: BTreeMap::new(), extensions: Default::default() }
+    }
+
+    /// Time at which it may last have lost the messages that wait in its delay topics.
+    #[must_use]
+    pub fn delayed_lost_at(&self) -> Option<Timestamp> {
+        self.extensions.delayed_lost_at.or(self.extensions.emptied_at)
+    }
+
+    pub(crate) fn note_loss(&mut self, at: Timestamp, has_kept_delayed: bool) {
+        self.extensions.delayed_lost_at = has_kept_delayed.then(|| self.delayed_lost_at().unwrap_or_default());
+        self.extensions.emptied_at = Some(at);
     }
 }

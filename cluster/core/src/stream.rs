@@ -276,6 +276,12 @@ impl Stream {
         self.link.as_ref().is_some_and(|member| is_delay_topic(&member.topic))
     }
 
+    /// Returns true if it does so from this instance.
+    #[must_use]
+    pub fn keeps_delayed_of(&self, at: &Name) -> bool {
+        self.keeps_delayed() && self.spec.source.instance == *at
+    }
+
     /// Size of its current and previous rules and of its descriptions.
     #[must_use]
     pub fn rule_bytes(&self) -> usize {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition};
+use causeway_core::delayed::DELAY_TOPICS;
 use causeway_core::fault::Fault;
 use causeway_core::group_offset::WrittenOffset;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
@@ -358,6 +359,33 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         replica.state.reset_for_restore(0, Timestamp(0));
     });
     assert_eq!([after_a_fault, before_a_loss, before_a_failover, before_a_restore], [""; 4]);
+}
+
+#[test]
+fn an_old_primary_keeps_its_delayed_messages_unless_their_stream_shows_a_loss() {
+    let may_have_lost = |version, kind, command: fn(&State) -> RecoveryCommand| {
+        let mut replica = Replica::new(version, &[]);
+        replica.create(LinkSpec { delayed: true, ..spec("ab") });
+        replica.follow(&replica.link("ab"), DELAY_TOPICS[0]);
+        replica.add_partitions();
+        replica.moved("ab", kind);
+        assert_eq!(replica.apply(Command::Recovery(command(&replica.state))), Outcome::Done);
+        replica.state.instances[&name("a")].delayed_lost_at() > Some(Timestamp(0))
+    };
+    fn loss_in(state: &State, topic: &str) -> RecoveryCommand {
+        let streams = state.streams_reading(&Endpoint { instance: name("a"), topic: topic.to_owned() });
+        RecoveryCommand::NoteLoss { instance: name("a"), streams: streams.iter().map(|stream| stream.id).collect() }
+    }
+    let refill = |_: &State| RecoveryCommand::RefillWithout { link: name("ab"), silent: BTreeSet::new() };
+    assert!(!may_have_lost(CURRENT_VERSION, Failover, refill));
+    assert!(!may_have_lost(CURRENT_VERSION, Failover, |state| loss_in(state, "orders")));
+    assert!(may_have_lost(CURRENT_VERSION, Failover, |state| loss_in(state, DELAY_TOPICS[0])));
+    assert!(may_have_lost(CURRENT_VERSION, Failover, |_| {
+        let silent = [(name("a"), "broker".to_owned())].into();
+        RecoveryCommand::RefillWithout { link: name("ab"), silent }
+    }));
+    assert!(may_have_lost(CURRENT_VERSION, Switchover, refill), "another link may have delivered them");
+    assert!(may_have_lost(7, Failover, |state| loss_in(state, "orders")));
 }
 
 #[test]

@@ -123,8 +123,8 @@ pub struct PartitionJob {
     pub source_identity: InstanceIdentity,
     /// Identifies the target in provenance.
     pub target_identity: InstanceIdentity,
-    /// Time at which the target of a link was found to have lost messages.
-    pub target_emptied_at: Option<Timestamp>,
+    /// Time at which the target of a link may have lost its delayed messages.
+    pub delayed_lost_at: Option<Timestamp>,
     /// Status and metrics of the partition.
     pub gauge: Arc<PartitionGauge>,
     /// Receives the run's progress. Each run needs a new cell.

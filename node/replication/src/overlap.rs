@@ -23,7 +23,6 @@ use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use futures::future::try_join_all;
 
-pub use self::matching::born;
 use self::matching::{Expired, Matching, Outlived, Scan};
 use crate::boundary::fingerprint_at;
 use crate::ports::{Queue, Read, Source};

@@ -75,7 +75,7 @@ pub fn a_run() -> PartitionJob {
         source_topic: "orders".to_owned(),
         source_identity: InstanceIdentity(0xa),
         target_identity: InstanceIdentity(0xb),
-        target_emptied_at: None,
+        delayed_lost_at: None,
         gauge,
         progress: Arc::new(ProgressCell::default()),
         buffers: Arc::default(),

@@ -24,7 +24,7 @@ impl State {
             refused += usize::from(!is_taken);
             // A record is removed when its store was replaced.
             if let Some(instance) = instance.as_mut().filter(|_| notes_losses && is_taken && change.after.is_none()) {
-                instance.extensions.emptied_at = Some(entry.at);
+                instance.note_loss(entry.at, false);
             }
         }
         Outcome::Recorded { refused }

@@ -48,7 +48,15 @@ impl State {
         let before = self.expect_refillable(link)?;
         let (standby, written) =
             (before.standby().clone(), entry.has_deadlines().then(|| self.offsets_to_keep(before)));
-        let streams = Vec::from_iter(self.streams_of_link(link).map(|stream| stream.id));
+        let is_kept = |stream: &&Stream| {
+            let answers = |at| {
+                let in_use = self.brokers_of_link(before, at);
+                self.brokers_of_stream(stream, at).all(|broker| in_use.contains(broker) && waits_for(at, broker))
+            };
+            entry.has_deadlines() && self.watches_delayed(stream, &standby) && before.ends().into_iter().all(answers)
+        };
+        let streams = self.streams_of_link(link).filter(|stream| !is_kept(stream));
+        let streams = Vec::from_iter(streams.map(|stream| stream.id));
         self.note_loss(&standby, &streams, entry);
         self.links.entry(link.clone()).and_modify(|link| {
             link.extensions.brokers.retain(|at, brokers| {
@@ -131,6 +139,23 @@ impl State {
         topics.into_iter().flat_map(|topic| self.streams_using(topic)).collect()
     }
 
+    /// True if a stream would show the loss of delayed messages that a failover has delivered in an instance's place.
+    fn watches_delayed(&self, stream: &Stream, at: &Name) -> bool {
+        let is_sound = |part: &Partition| part.fault.is_none() && !part.queue.phase.is_over() && !part.is_restarted();
+        stream.keeps_delayed_of(at)
+            && self.link_of_stream(stream).is_some_and(|link| {
+                link.spec.selects_stream(stream) && Some(stream.created_at) < link.extensions.lost_at
+            })
+            && self.partitions_of(stream.id).all(|(_, partition)| is_sound(partition))
+    }
+
+    /// True if an instance still has those messages, so that it will deliver them itself.
+    fn has_kept_delayed(&self, at: &Name, stale: &[&Stream]) -> bool {
+        let streams = self.streams.values().filter(|stream| stream.keeps_delayed_of(at));
+        !stale.iter().any(|stream| stream.keeps_delayed_of(at))
+            && streams.map(|stream| self.watches_delayed(stream, at)).min() == Some(true)
+    }
+
     fn any_is_moving(&self, streams: &[&Stream]) -> bool {
         streams.iter().filter_map(|stream| self.link_of_stream(stream)).any(Link::is_moving)
     }
@@ -139,10 +164,17 @@ impl State {
     /// to be reported again afterwards.
     pub(super) fn note_loss(&mut self, at: &Name, streams: &[StreamId], entry: Entry) {
         let before = self.clone();
-        let stale = before.stale_streams(at, streams.iter().filter_map(|id| before.stream_by_id(*id)));
+        let mut stale = before.stale_streams(at, streams.iter().filter_map(|id| before.stream_by_id(*id)));
+        // After a failover, any stream may have left out a delayed message that the instance was to deliver itself.
+        let delayed = stale.iter().filter(|stream| entry.has_deadlines() && stream.keeps_delayed_of(at));
+        let mut links = delayed.filter_map(|stream| before.link_of_stream(stream));
+        if let Some(link) = links.find(|link| link.extensions.lost_at.is_some()) {
+            stale = before.stale_streams(at, stale.into_iter().chain(before.streams_of_link(&link.spec.name)));
+        }
         if before.any_is_moving(&stale) {
             return;
         }
+        let has_kept_delayed = entry.has_deadlines() && before.has_kept_delayed(at, &stale);
         for link in before.links.values().filter(|link| stale.iter().any(|stream| stream.is_of_link(&link.spec.name))) {
             let (own, mut link) = (stale.iter().filter(|stream| stream.is_of_link(&link.spec.name)), link.clone());
             own.for_each(|stream| self.reset_stream(&mut link, stream));
@@ -154,7 +186,7 @@ impl State {
             // A backup may be from a time at which the topics were open.
             close_again(&mut link, at, entry);
             self.keep_changed(link, entry);
-            self.instances.entry(at.clone()).and_modify(|instance| instance.extensions.emptied_at = Some(entry.at));
+            self.instances.entry(at.clone()).and_modify(|instance| instance.note_loss(entry.at, has_kept_delayed));
         }
     }
 

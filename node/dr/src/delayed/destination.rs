@@ -19,6 +19,7 @@ use causeway_replication::lease::Lease;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::queue_of;
 use causeway_replication::stream_rules::rulebook;
+use causeway_replication::transform::given::line_by_birth;
 use causeway_replication::transform::rulebook::Rulebook;
 use causeway_replication::write::dead_letters::{DeadLetterResult, posted};
 use causeway_replication::write::replay::{Replay, message_of, past_of, replay};
@@ -41,8 +42,10 @@ const SETTLING: Duration = Duration::from_secs(2);
 pub(crate) enum Fate {
     /// Delivered now or earlier.
     Given {
-        /// Broker and line for the log of delivered messages.
-        write_down: Option<(String, String)>,
+        /// Broker that has it.
+        broker: String,
+        /// Lines for the logs of delivered messages, each with the instance that would deliver it too.
+        lines: Vec<(InstanceIdentity, String)>,
         /// True if delivered now.
         is_new: bool,
     },
@@ -176,8 +179,10 @@ impl<'a> Recipient<'a> {
         if due < delivered_before {
             return Ok(Fate::Needless);
         }
-        if let Some(found) = self.find(kept, &queue.broker, &topic).await? {
-            return Ok(found);
+        let lines = self.log_lines(kept, &provenance, &topic);
+        let given = |is_new| Fate::Given { broker: queue.broker.clone(), lines, is_new };
+        if let Some(was_given) = self.find(kept, &queue.broker, &topic).await? {
+            return Ok(if was_given { given(false) } else { Fate::Needless });
         }
         let mut message = message_of(&provenance, record);
         if let Some(group) = group {
@@ -209,7 +214,7 @@ impl<'a> Recipient<'a> {
         let lease = self.lease.clone();
         let outgoing = OutgoingBatch { permit: Some(Arc::new(move || lease.is_valid_now())), ..outgoing };
         match posted(self.client.send(&queue_of(&topic, &queue), outgoing).await, stream.spec.run.durability) {
-            DeadLetterResult::Safe | DeadLetterResult::Weak(_) => Ok(given(kept, (&queue.broker, &topic), true)),
+            DeadLetterResult::Safe | DeadLetterResult::Weak(_) => Ok(given(true)),
             DeadLetterResult::Refused(why) => Ok(Fate::Impossible(why)),
             DeadLetterResult::Again(failure) if failure.code == ErrorCode::TopicMissing => {
                 Ok(Fate::Impossible(failure.why))
@@ -221,9 +226,18 @@ impl<'a> Recipient<'a> {
         }
     }
 
-    /// Searches the instance for a message. Compares more than the unique key, because forwarded messages keep their
-    /// key.
-    async fn find(&self, kept: &Kept, broker: &str, topic: &str) -> Result<Option<Fate>, RequestError> {
+    /// After several failovers, all instances that a message has passed deliver it. Retries are not logged, because no
+    /// stream copies them.
+    fn log_lines(&self, kept: &Kept, provenance: &Provenance<'_>, topic: &str) -> Vec<(InstanceIdentity, String)> {
+        let earlier = provenance.chain.iter().filter(|instance| **instance != self.lost);
+        let earlier = earlier.map(|at| (*at, line_by_birth(&kept.unique_key, provenance.born_timestamp, topic)));
+        let lines = earlier.chain([(self.lost, kept.identity(topic).line())]);
+        lines.filter(|_| kept.retried_by().is_none()).collect()
+    }
+
+    /// Searches the instance for a message; true if a failover has delivered it. Compares more than the unique key,
+    /// because forwarded messages keep their key.
+    async fn find(&self, kept: &Kept, broker: &str, topic: &str) -> Result<Option<bool>, RequestError> {
         for place in [topic].into_iter().chain(DELAY_TOPICS) {
             let Some(records) = self.client.messages_of_key(broker, place, &kept.unique_key).await? else {
                 let why = format!("broker {broker} does not tell which messages it has");
@@ -232,8 +246,7 @@ impl<'a> Recipient<'a> {
             let is_same = |record: &&Record| Kept::of(record).is_some_and(|there| there.is_same(kept));
             if let Some(record) = records.iter().find(is_same) {
                 let provenance = record.property(PROPERTY).and_then(|text| Provenance::parse(text).ok());
-                let was_given = provenance.is_some_and(|provenance| provenance.kind == Kind::Delayed);
-                return Ok(Some(if was_given { given(kept, (broker, topic), false) } else { Fate::Needless }));
+                return Ok(Some(provenance.is_some_and(|provenance| provenance.kind == Kind::Delayed)));
             }
         }
         Ok(None)
@@ -284,12 +297,6 @@ fn source_broker<'a>(view: &'a State, copied: &'a Provenance<'_>) -> &'a str {
     let mut partitions = view.partitions_of(copied.stream.stream);
     let found = partitions.find(|(id, _)| id.source.broker == copied.broker && id.source.queue == copied.queue);
     found.map_or(&*copied.broker, |(id, partition)| partition.source_broker(id))
-}
-
-/// Retries are not logged, because no stream copies them.
-fn given(kept: &Kept, (broker, topic): (&str, &str), is_new: bool) -> Fate {
-    let line = || (broker.to_owned(), kept.identity(topic).line());
-    Fate::Given { write_down: kept.retried_by().is_none().then(line), is_new }
 }
 
 #[cfg(test)]

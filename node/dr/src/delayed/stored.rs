@@ -10,7 +10,7 @@ use causeway_rocketmq::wire::properties::Remembered;
 use causeway_rocketmq::wire::record::Record;
 
 /// Default precision of timers (`timerPrecisionMs`), in ms.
-const TIMER_PRECISION: i64 = 1_000;
+pub(crate) const TIMER_PRECISION: i64 = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Due {

@@ -206,12 +206,12 @@ impl Delivery {
             (key, recipient.give(&kept, provenance, record, delivered_before).await)
         });
         let fates: Vec<_> = fates.buffer_unordered(CONCURRENCY).collect().await;
-        let (mut failed, mut written) = (None, BTreeMap::<String, Vec<(String, String)>>::new());
+        let (mut failed, mut written) = (None, BTreeMap::<_, Vec<(String, String)>>::new());
         for (key, fate) in fates {
             let count = match fate {
-                Ok(Fate::Given { write_down, is_new }) => {
-                    if let Some((broker, line)) = write_down {
-                        written.entry(broker).or_default().push((key.clone(), line));
+                Ok(Fate::Given { broker, lines, is_new }) => {
+                    for (lost, line) in lines {
+                        written.entry((broker.clone(), lost)).or_default().push((key.clone(), line));
                     }
                     self.done.insert(key);
                     if is_new { &mut self.given } else { &mut self.present }
@@ -229,11 +229,9 @@ impl Delivery {
             };
             *count = count.saturating_add(1);
         }
-        for (broker, given) in written {
+        for ((broker, lost), given) in written {
             let (keys, lines): (Vec<String>, Vec<String>) = given.into_iter().unzip();
-            if let Err(failure) =
-                write_down(recipient.client(), &broker, &delivered_topic(recipient.lost), &lines).await
-            {
+            if let Err(failure) = write_down(recipient.client(), &broker, &delivered_topic(lost), &lines).await {
                 // The next attempt finds them delivered, and logs them then.
                 keys.iter().for_each(|key| _ = self.done.remove(key));
                 failed = Some(failure);
@@ -272,7 +270,11 @@ async fn last_kept(recipient: &Recipient<'_>, passes: &VecDeque<Pass>) -> Result
 
 impl Pass {
     async fn over(client: &Client, queue: Queue) -> Result<Self, RequestError> {
-        let bounds = TargetQueue { client: client.clone(), queue: queue.clone() }.bounds().await?;
+        let named = |failure: RequestError| RequestError {
+            why: format!("broker {}: {}", queue.broker, failure.why),
+            ..failure
+        };
+        let bounds = TargetQueue { client: client.clone(), queue: queue.clone() }.bounds().await.map_err(named)?;
         Ok(Self { queue, next: bounds.minimum, end: bounds.maximum, is_first: false, silences: 0 })
     }
 

@@ -94,6 +94,7 @@ struct SyncState {
     idle: IdleGroups,
     shared: SharedQueues,
     corrector: Corrector,
+    levels: deliveries::Levels,
     /// Reason why the queues of some brokers are left out.
     absent: Option<String>,
     remarks: GroupRemarks,

@@ -213,7 +213,7 @@ impl World {
                 partition: partition.clone(),
                 source_identity: from.identity,
                 target_identity: to.identity,
-                target_emptied_at: to.extensions.emptied_at,
+                delayed_lost_at: to.delayed_lost_at(),
                 ..a_run()
             };
             let scene = Scene {

@@ -19,6 +19,7 @@ use super::from_master;
 use super::ranges::{Offsets, Spans};
 use crate::ports::Queue;
 use crate::request_error::RequestError;
+use crate::transform::passed::born;
 use crate::transform::rulebook::{Rulebook, Tried};
 
 /// Number of messages per read.
@@ -397,13 +398,6 @@ async fn anchor<Q: Queue>(queue: &Q, offset: i64) -> Result<Vec<Record>, Request
 
 fn not_opened(id: &QueueId) -> RequestError {
     RequestError::new(ErrorCode::Internal, format!("queue {id} is not part of the comparison"))
-}
-
-/// Born timestamp at the origin. That of a copy is the first one of its batch.
-#[must_use]
-pub fn born(record: &Record) -> i64 {
-    let copy = record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok());
-    copy.map_or(record.born_timestamp, |copy| copy.born_timestamp)
 }
 
 fn identity(record: &Record, keeps_bodies: bool) -> Identity {

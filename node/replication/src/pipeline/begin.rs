@@ -94,7 +94,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         let rules = rules
             .of(job.stream)
             .sharing(job.lane_filter)
-            .with_content(&TargetContent::new(&job.partition, job.target_emptied_at));
+            .with_content(&TargetContent::new(&job.partition, job.delayed_lost_at));
         let copies = PropertyWriter::new(topic, stamp);
         let letters = PropertyWriter::new(topic, |topic| stamp(topic).with_kind(Kind::DeadLetter));
         let mut batcher = Batcher::new(rules, copies, limits(&job, message_bytes), Arc::clone(&job.buffers));

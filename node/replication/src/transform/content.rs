@@ -9,16 +9,18 @@ use causeway_core::partition::Partition;
 use causeway_core::provenance::{Kind, Provenance};
 use causeway_rocketmq::wire::record::Record;
 
+use super::passed::has_waited_at;
+
 #[derive(Debug, Clone, Default)]
 pub struct TargetContent {
     overlap: Option<Arc<Overlap>>,
-    emptied_at: Option<Timestamp>,
+    delayed_lost_at: Option<Timestamp>,
 }
 
 impl TargetContent {
     #[must_use]
-    pub fn new(partition: &Partition, emptied_at: Option<Timestamp>) -> Self {
-        Self { overlap: partition.extensions.overlap.clone(), emptied_at }
+    pub fn new(partition: &Partition, delayed_lost_at: Option<Timestamp>) -> Self {
+        Self { overlap: partition.extensions.overlap.clone(), delayed_lost_at }
     }
 
     /// True if the target has a record; none if it was not compared.
@@ -29,11 +31,12 @@ impl TargetContent {
     /// True if the target may lack an old message that has passed it, and came here after the comparison: because it
     /// was delayed, or through a third instance. If the target still had the second kind, it would have sent it itself.
     pub(super) fn has_lost(&self, record: &Record, past: &Provenance<'_>, target: InstanceIdentity) -> bool {
-        let until = if past.kind == Kind::Delayed || is_delay_topic(&record.topic) {
-            self.emptied_at
-        } else {
-            self.overlap.as_ref().filter(|_| past.chain.last() != Some(&target)).map(|overlap| overlap.at)
-        };
+        let until =
+            if past.kind == Kind::Delayed || is_delay_topic(&record.topic) || has_waited_at(target, record, past) {
+                self.delayed_lost_at
+            } else {
+                self.overlap.as_ref().filter(|_| past.chain.last() != Some(&target)).map(|overlap| overlap.at)
+            };
         until.is_some_and(|until| past.born_timestamp <= until.0)
     }
 }

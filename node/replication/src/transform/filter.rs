@@ -165,7 +165,7 @@ mod tests {
 
     use super::*;
     use crate::memory::{MemoryQueue, message};
-    use crate::transform::given::Given;
+    use crate::transform::given::{Given, line_by_birth};
 
     const TARGET: InstanceIdentity = InstanceIdentity(0xb);
 
@@ -241,8 +241,11 @@ mod tests {
     fn what_a_failover_gave_to_the_target_is_left_out() {
         let mut delivered = Given::default();
         delivered.add("AB01 orders 3 5 orders-eu");
-        let filter = Filter::new("*".parse().unwrap(), TARGET.into())
-            .without(Some(GivenTo { all: Arc::new(delivered), topic: "orders-eu".into() }));
+        let filter = Filter::new("*".parse().unwrap(), TARGET.into()).without(Some(GivenTo {
+            logs: vec![Arc::new(delivered)],
+            topic: "orders-eu".into(),
+            refilled: None,
+        }));
         let judge = |properties: &[u8]| matches!(filter.judge(&record(properties)), Verdict::Looped);
         let record = |key: &str, queue: u32, level: u32| {
             format!("UNIQ_KEY\x01{key}\x02REAL_TOPIC\x01orders\x02REAL_QID\x01{queue}\x02DELAY\x01{level}\x02")
@@ -253,6 +256,23 @@ mod tests {
         {
             assert!(!judge(other.as_bytes()), "{other:?}");
         }
+    }
+
+    #[test]
+    fn an_instance_before_the_lost_one_is_matched_by_key_and_birth() {
+        let mut delivered = Given::default();
+        delivered.add(&line_by_birth("AB01", 7, "orders"));
+        let logs = vec![Arc::default(), Arc::new(delivered)];
+        let filter = Filter::new("*".parse().unwrap(), TARGET.into()).without(Some(GivenTo {
+            logs,
+            topic: "orders".into(),
+            refilled: None,
+        }));
+        let is_left_out = |(properties, born_timestamp): (&str, i64)| {
+            matches!(filter.judge(&Record { born_timestamp, ..record(properties.as_bytes()) }), Verdict::Looped)
+        };
+        let (same, other) = ("UNIQ_KEY\x01AB01\x02", "UNIQ_KEY\x01AB02\x02");
+        assert_eq!([(same, 7), (same, 8), (other, 7)].map(is_left_out), [true, false, false]);
     }
 
     #[test]

@@ -2,7 +2,8 @@
 
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::ids::InstanceIdentity;
-use causeway_core::provenance::{Kind, Provenance, TOPICS_PROPERTY};
+use causeway_core::provenance::{Kind, ORIGINAL_PROPERTY, PROPERTY, Provenance, TOPICS_PROPERTY};
+use causeway_rocketmq::wire::properties::Remembered;
 use causeway_rocketmq::wire::record::{Record, body_crc};
 
 /// A topic of an instance, to which a message must not return.
@@ -37,12 +38,31 @@ impl LoopTarget {
     }
 }
 
+/// Born timestamp at the origin. That of a copy is the first one of its batch.
+#[must_use]
+pub fn born(record: &Record) -> i64 {
+    let copy = record.property(PROPERTY).and_then(|value| Provenance::parse(value).ok());
+    copy.map_or(record.born_timestamp, |copy| copy.born_timestamp)
+}
+
 /// Checksum of the topic at one instance of the chain. Earlier releases have not recorded it.
 fn topic_at(hop: usize, record: &Record, past: &Provenance<'_>) -> Option<u32> {
     if hop + 1 == past.chain.len() && !past.topic.is_empty() {
         return (past.kind != Kind::Delayed && !is_delay_topic(&past.topic)).then(|| body_crc(past.topic.as_bytes()));
     }
     u32::from_str_radix(str::from_utf8(record.property(TOPICS_PROPERTY)?).ok()?.split(',').nth(hop)?, 16).ok()
+}
+
+/// True if a message has left an instance from a delay topic: a failover has delivered it in that instance's place.
+pub(super) fn has_waited_at(instance: InstanceIdentity, record: &Record, past: &Provenance<'_>) -> bool {
+    let was_delayed = || {
+        let marks = record.property(ORIGINAL_PROPERTY).and_then(|marks| Remembered::decode(marks).ok());
+        marks.is_some_and(|marks| marks.iter().any(|(name, _)| name == b"REAL_TOPIC"))
+    };
+    let hop = past.chain.iter().position(|passed| *passed == instance);
+    record.property(TOPICS_PROPERTY).is_some()
+        && hop.is_some_and(|hop| topic_at(hop, record, past).is_none())
+        && was_delayed()
 }
 
 /// The value of [`TOPICS_PROPERTY`] for the next copy.

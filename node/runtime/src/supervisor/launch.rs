@@ -57,6 +57,16 @@ pub struct PartitionSnapshot {
     pub fills_standby: bool,
     /// Offsets of groups that are checked before the first checkpoint.
     old_offsets: Vec<(String, WrittenOffset)>,
+    /// Further instances whose delayed messages are copied to the target. None unless a failover has delivered any.
+    other_sources: Option<Vec<Instance>>,
+}
+
+fn other_sources(view: &State, stream @ Stream { spec, .. }: &Stream) -> Option<Vec<Instance>> {
+    view.links.values().find(|link| link.extensions.delivered_until.is_some()).filter(|_| !stream.keeps_delayed())?;
+    let decided = view.links_at(&spec.target).into_iter().filter(|(link, _)| !link.undecided);
+    let ways = decided.flat_map(|(link, _)| link.copy_directions());
+    let others = ways.filter(|(from, to)| **to == spec.target.instance && **from != spec.source.instance);
+    Some(others.filter_map(|(from, _)| view.instances.get(from).cloned()).collect())
 }
 
 impl PartitionSnapshot {
@@ -71,6 +81,7 @@ impl PartitionSnapshot {
         let starts_by_own_clock = view.starts_by_own_clock(&stream, &partition);
         let fills_standby = view.link_of_stream(&stream).is_some_and(|link| link.is_closed(&target.spec.name));
         let old_offsets = old_offsets::recorded(view, &stream, &partition);
+        let other_sources = other_sources(view, &stream);
         let (cluster, id) = (view.cluster?, id.clone());
         Some(Self {
             cluster,
@@ -83,17 +94,18 @@ impl PartitionSnapshot {
             starts_by_own_clock,
             fills_standby,
             old_offsets,
+            other_sources,
         })
     }
 
-    /// Time at which the target of a link was found to have lost messages.
-    pub(crate) fn target_emptied_at(&self) -> Option<Timestamp> {
-        self.target.extensions.emptied_at.filter(|_| self.stream.link.is_some())
+    /// Time at which the target of a link may have lost its delayed messages.
+    pub(crate) fn delayed_lost_at(&self) -> Option<Timestamp> {
+        self.target.delayed_lost_at().filter(|_| self.stream.link.is_some())
     }
 
     /// The target as a relay uses it to drop loops. A relay must keep them while the target may lack them.
     fn loop_target(&self) -> LoopTarget {
-        let was_filled = self.target_emptied_at().is_some() || self.partition.overlap().is_some();
+        let was_filled = self.target.extensions.emptied_at.is_some() || self.partition.overlap().is_some();
         let may_lack = self.partition.lacking() > 0 || (self.fills_standby && was_filled);
         LoopTarget::new(
             if may_lack { InstanceIdentity(0) } else { self.target.identity },
@@ -101,13 +113,26 @@ impl PartitionSnapshot {
         )
     }
 
-    /// Delayed messages that failovers delivered to the target in place of the source.
+    /// Delayed messages that failovers delivered in place of the source: to the target, or to an instance from which
+    /// they are copied there.
     ///
     /// # Errors
     /// [`RequestError`] if the target cannot be read.
     pub(crate) async fn given(&self, instances: &Arc<ClientPool>) -> Result<GivenTo, RequestError> {
-        let all = instances.given.of(instances, self.stream.spec.target_route(), self.source.identity).await?;
-        Ok(GivenTo { all, topic: self.stream.spec.target.topic.as_str().into() })
+        let (route, topic) = (self.stream.spec.target_route(), &self.stream.spec.target.topic);
+        let (given, lost) = (&instances.given, self.source.identity);
+        for holder in self.other_sources.iter().flatten().chain([&self.target]) {
+            given.note_loss(&holder.spec.name, holder.extensions.emptied_at);
+        }
+        let mut logs = vec![match &self.other_sources {
+            Some(_) => given.of_broker(instances, (route, &self.partition.target.broker), lost).await?,
+            None => given.of(instances, route, lost).await?,
+        }];
+        for other in self.other_sources.iter().flatten() {
+            logs.extend(given.of_third(instances, &other.spec.name, lost).await);
+        }
+        let compared = self.partition.overlap().map(|overlap| overlap.compared.clone());
+        Ok(GivenTo { logs, topic: topic.as_str().into(), refilled: compared.zip(self.target.extensions.emptied_at) })
     }
 }
 
@@ -252,7 +277,7 @@ fn subscription(stream: &Stream, partition: &Partition) -> Option<Subscription> 
 /// Builds the job for the data path.
 pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
     let Launch { committed, shared, gauge, progress, target_lock, throttle, stop, lease, in_flight } = launch;
-    let target_emptied_at = committed.target_emptied_at();
+    let delayed_lost_at = committed.delayed_lost_at();
     let PartitionSnapshot { cluster, id, partition, stream, source, target, .. } = committed;
     let dead_letters = stream.spec.delivery.dead_letters.clone().map(|end| {
         let dead_letters: Arc<dyn DeadLetterSink> =
@@ -278,7 +303,7 @@ pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
         partition,
         source_identity: source.identity,
         target_identity: target.identity,
-        target_emptied_at,
+        delayed_lost_at,
         gauge,
         progress,
         budget: shared.budget,

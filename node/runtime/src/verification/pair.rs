@@ -38,7 +38,7 @@ impl Pair {
         let (earlier, known_from) = committed.stream.past_rules_in(partition);
         let given = committed.given(instances).await?;
         let rules = rulebook(view, &committed.stream, &earlier, Some(&given))?
-            .with_content(&TargetContent::new(partition, committed.target_emptied_at()));
+            .with_content(&TargetContent::new(partition, committed.delayed_lost_at()));
         // Does not use the clients that copy messages, so that copying never waits for these reads.
         let client = instances.connect(spec.source_route(), Purpose::Lookup).await?;
         let queue = queue_of(&spec.source.topic, &partition.source(id).queue_id());

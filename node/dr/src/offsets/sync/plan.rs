@@ -89,7 +89,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let mut plan = Plan { why: at_both.or(not_taken), ..Plan::default() };
         let steps = futures::stream::iter(judgement.due).map(|(standing, known)| async move {
             let step = self.step(ends, memory, group, &standing, known);
-            let step = step.and_then(|step| self.limit(ends, &standing, known, step)).await;
+            let step = step.and_then(|step| self.limit(ends, memory, &standing, known, step)).await;
             let queue = || TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
             // Nobody consumes a removed queue.
             if step.is_err() && is_removed(&queue()).await { None } else { Some((standing, step)) }
@@ -161,6 +161,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     async fn limit(
         &self,
         ends: &Ends,
+        memory: &SyncState,
         standing: &TargetOffsets,
         known: Option<i64>,
         step: Advance,
@@ -180,7 +181,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         }
         let row = self.row(standing);
         let others = from..if to <= row.end { to.min(row.start) } else { to };
-        Ok(Box::pin(deliveries::limit((ends, self.view), standing, others, period)).await?.map_or(step, Advance::To))
+        let limit = deliveries::limit((ends, self.view), standing, others, (period, &memory.levels));
+        Ok(Box::pin(limit).await?.map_or(step, Advance::To))
     }
 
     /// True for an offset at the primary that goes on to other standbys. The group may have a backlog at any of them:

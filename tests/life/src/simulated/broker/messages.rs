@@ -69,7 +69,7 @@ impl Broker {
         let mut added = vec![("REAL_TOPIC", record.topic.to_string()), ("REAL_QID", record.queue_id.to_string())];
         added.extend(timer.map(|time| ("TIMER_OUT_MS", ((time - 1) / 1_000 * 1_000).to_string())));
         let stored =
-            self.store(Record { topic: topic.into(), queue_id, properties: edited(&record, &[], &added), ..record });
+            self.store(Record { topic: topic.into(), queue_id, properties: extended(&record, &added), ..record });
         self.disk.waiting.insert((due, stored.physical_offset), stored.clone());
         stored.queue_offset
     }
@@ -84,19 +84,13 @@ impl Broker {
     pub(super) fn deliver_due(&mut self) {
         let later = self.disk.waiting.split_off(&(now_ms(), 0));
         for record in std::mem::replace(&mut self.disk.waiting, later).into_values() {
-            let is_timer = &*record.topic == TIMER_TOPIC;
-            if !is_timer {
+            if &*record.topic != TIMER_TOPIC {
                 self.disk.delivered.insert(record.queue_id + 1, record.queue_offset + 1);
             }
             if record.physical_offset >= self.disk.store.oldest.position {
                 let topic = str::from_utf8(record.property("REAL_TOPIC").unwrap()).unwrap().into();
-                let properties = edited(&record, if is_timer { &["REAL_TOPIC", "REAL_QID"] } else { &[] }, &[]);
-                self.store(Record {
-                    topic,
-                    queue_id: number(&record, "REAL_QID").unwrap() as u32,
-                    properties,
-                    ..record
-                });
+                // Brokers encode the properties before they clear these two (`TimerMessageStore.convertMessage`).
+                self.store(Record { topic, queue_id: number(&record, "REAL_QID").unwrap() as u32, ..record });
             }
         }
     }
@@ -157,11 +151,11 @@ fn number(record: &Record, property: &str) -> Option<i64> {
     str::from_utf8(record.property(property)?).ok()?.parse().ok()
 }
 
-fn edited(record: &Record, removed: &[&str], added: &[(&str, String)]) -> Bytes {
-    let mut edited = BytesMut::new();
-    properties::retain(&record.properties, |name| !removed.iter().any(|gone| gone.as_bytes() == name), &mut edited);
-    added.iter().for_each(|(name, value)| properties::append_valid(name, value.as_bytes(), &mut edited));
-    edited.freeze()
+fn extended(record: &Record, added: &[(&str, String)]) -> Bytes {
+    let mut all = BytesMut::new();
+    properties::retain(&record.properties, |_| true, &mut all);
+    added.iter().for_each(|(name, value)| properties::append_valid(name, value.as_bytes(), &mut all));
+    all.freeze()
 }
 
 fn encoded<'a>(records: impl IntoIterator<Item = &'a Record>) -> Bytes {
