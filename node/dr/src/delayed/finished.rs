@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::delayed::{DELAY_TOPICS, finished_topic};
-use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{LinkId, NodeId};
 use causeway_core::link::Link;
 use causeway_core::partition::{Partition, PartitionId};
@@ -21,7 +20,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::TargetQueue;
 use causeway_replication::topic_name::RETRY_PREFIX;
 use causeway_rocketmq::wire::record::Record;
-use causeway_rocketmq::{Client, CommittedOffset, Queue, TopicSettings, UNIQUE_KEY};
+use causeway_rocketmq::{Client, CommittedOffset, Queue, UNIQUE_KEY};
 use causeway_runtime::connections::delivered_log::write_down;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::group_names::is_kept;
@@ -184,7 +183,7 @@ impl Log<'_> {
             let finished = read.records.iter().filter(|record| record.queue_offset < offsets.committed);
             let lines: Vec<String> = finished.map(|record| line(record, ahead)).collect();
             if !lines.is_empty() {
-                self.write(target, &lines).await?;
+                write_down(target, &self.partition.target.broker, &self.topic, &lines).await?;
             }
             let after = read.records.last().map(|last| last.queue_offset.saturating_add(1));
             next = after.unwrap_or(next.max(read.bounds.minimum)).min(offsets.committed);
@@ -194,18 +193,6 @@ impl Log<'_> {
             }
         }
         Ok(())
-    }
-
-    async fn write(&self, target: &Client, lines: &[String]) -> Result<(), RequestError> {
-        let broker = &self.partition.target.broker;
-        let has_topic = match target.route(&self.topic).await.map_err(RequestError::from) {
-            Err(failure) if failure.code == ErrorCode::TopicMissing => false,
-            route => route?.broker(broker).is_some(),
-        };
-        if !has_topic {
-            target.create_topic(&self.topic, &TopicSettings::with_queues(1)).await?;
-        }
-        write_down(target, broker, &self.topic, lines).await
     }
 }
 
