@@ -156,12 +156,13 @@ impl Losses {
     /// # Errors
     /// [`RequestError`] that names the first topic.
     pub fn expect_none(&self, at: &Name) -> Result<(), RequestError> {
-        let Some(topic) = self.streams.values().next() else { return Ok(()) };
-        Err(RequestError::new(
-            ErrorCode::TargetLost,
-            format!("{at} has lost messages of topic {topic}, and has to be filled again"),
-        ))
+        self.streams.values().next().map_or(Ok(()), |topic| Err(needs_refill(at, topic)))
     }
+}
+
+pub(crate) fn needs_refill(at: &Name, topic: &str) -> RequestError {
+    let why = format!("{at} has lost messages of topic {topic}, and has to be filled again");
+    RequestError::new(ErrorCode::TargetLost, why)
 }
 
 /// Waits until a broker has put what it stores now into its queues, if it reports that. After a crash, one in

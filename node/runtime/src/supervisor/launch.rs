@@ -57,6 +57,8 @@ pub struct PartitionSnapshot {
     pub fills_standby: bool,
     /// Offsets of groups that are checked before the first checkpoint.
     old_offsets: Vec<(String, WrittenOffset)>,
+    /// End that the target queue must have before the first checkpoint.
+    read_end: Option<i64>,
     /// Further instances whose delayed messages are copied to the target. None unless a failover has delivered any.
     other_sources: Option<Vec<Instance>>,
 }
@@ -81,6 +83,7 @@ impl PartitionSnapshot {
         let starts_by_own_clock = view.starts_by_own_clock(&stream, &partition);
         let fills_standby = view.link_of_stream(&stream).is_some_and(|link| link.is_closed(&target.spec.name));
         let old_offsets = old_offsets::recorded(view, &stream, &partition);
+        let read_end = old_offsets::read_end(view, &stream, &partition);
         let other_sources = other_sources(view, &stream);
         let (cluster, id) = (view.cluster?, id.clone());
         Some(Self {
@@ -94,6 +97,7 @@ impl PartitionSnapshot {
             starts_by_own_clock,
             fills_standby,
             old_offsets,
+            read_end,
             other_sources,
         })
     }
@@ -196,6 +200,8 @@ async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, Partition
     };
     let checked = Box::pin(old_offsets::set_back(&launch.committed, &target_client).instrument(whose.clone()));
     launch.stop.unless_stopped(checked).await?.map_err(|error| PartitionExit::target_unavailable(error.into()))?;
+    let checked = Box::pin(old_offsets::expect_read_end(&launch.committed, &target_client));
+    launch.stop.unless_stopped(checked).await?.map_err(PartitionExit::target_unavailable)?;
     // Relays connect through the instance's own network only.
     let relaying = shared.relaying.clone().filter(|_| stream.spec.networks.source.is_none());
     let relayed = relaying.map(|relaying| RelayedSource {

@@ -1,17 +1,36 @@
-//! Sets back group offsets that have outlived the copies in a target queue.
+//! Keeps group offsets that have outlived the messages of a target queue from passing a partition's first copies.
 //!
-//! A restart drops the checkpoint that would show the loss of those copies. Brokers of 4.x keep the offsets of a
-//! deleted topic, so groups would skip the first of the new copies.
+//! A partition that is new or restarted has no checkpoint that would show the loss of those messages. Brokers of 4.x
+//! keep the offsets of a deleted topic.
 
 use causeway_core::group_offset::WrittenOffset;
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_replication::namespace::within;
+use causeway_replication::overlap::open_partitions;
+use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::queue_of;
 use causeway_rocketmq::{Client, Error};
 
 use super::PartitionSnapshot;
+use crate::losses::needs_refill;
+
+/// Offset up to which a link has read the target queue of a partition that has yet to begin.
+pub(super) fn read_end(view: &State, stream: &Stream, partition: &Partition) -> Option<i64> {
+    let opposite = view.opposite_of(stream).filter(|_| partition.checkpoint.is_none())?;
+    let mut readers = open_partitions(view, opposite);
+    let (_, reader) = readers.find(|(id, reader)| reader.source(id).queue_id() == partition.target)?;
+    Some(reader.checkpoint.as_ref()?.source_next)
+}
+
+/// Fails while the queue at a standby ends before that. A refill or a failover sets back only the offsets past its end.
+pub(super) async fn expect_read_end(committed: &PartitionSnapshot, client: &Client) -> Result<(), RequestError> {
+    let Some(read_end) = committed.read_end.filter(|end| *end > 0 && committed.fills_standby) else { return Ok(()) };
+    let target = &committed.stream.spec.target;
+    let end = client.maximum_offset(&queue_of(&target.topic, &committed.partition.target)).await?;
+    if end < read_end { Err(needs_refill(&target.instance, &target.topic)) } else { Ok(()) }
+}
 
 /// Offsets that a link has written in the target queue of a partition that has yet to begin, with their groups.
 pub(super) fn recorded(view: &State, stream: &Stream, partition: &Partition) -> Vec<(String, WrittenOffset)> {
