@@ -56,7 +56,7 @@ pub struct PartitionSnapshot {
     /// True if the target is the standby of its link.
     pub fills_standby: bool,
     /// Offsets of groups that are checked before the first checkpoint.
-    old_offsets: Vec<(String, WrittenOffset)>,
+    old_offsets: Vec<(String, Option<WrittenOffset>)>,
     /// End that the target queue must have before the first checkpoint.
     read_end: Option<i64>,
     /// Further instances whose delayed messages are copied to the target. None unless a failover has delivered any.
@@ -82,7 +82,7 @@ impl PartitionSnapshot {
         let target = view.instances.get(&stream.spec.target.instance)?.clone();
         let starts_by_own_clock = view.starts_by_own_clock(&stream, &partition);
         let fills_standby = view.link_of_stream(&stream).is_some_and(|link| link.is_closed(&target.spec.name));
-        let old_offsets = old_offsets::recorded(view, &stream, &partition);
+        let old_offsets = old_offsets::to_check(view, &stream, &partition);
         let read_end = old_offsets::read_end(view, &stream, &partition);
         let other_sources = other_sources(view, &stream);
         let (cluster, id) = (view.cluster?, id.clone());

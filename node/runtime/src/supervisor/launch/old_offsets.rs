@@ -4,6 +4,7 @@
 //! keep the offsets of a deleted topic.
 
 use causeway_core::group_offset::WrittenOffset;
+use causeway_core::link::Link;
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
@@ -32,17 +33,20 @@ pub(super) async fn expect_read_end(committed: &PartitionSnapshot, client: &Clie
     if end < read_end { Err(needs_refill(&target.instance, &target.topic)) } else { Ok(()) }
 }
 
-/// Offsets that a link has written in the target queue of a partition that has yet to begin, with their groups.
-pub(super) fn recorded(view: &State, stream: &Stream, partition: &Partition) -> Vec<(String, WrittenOffset)> {
-    if stream.link.is_none() || partition.checkpoint.is_some() {
-        return Vec::new();
-    }
+/// Groups to check in the target queue of a partition that has yet to begin, with the offsets written for them there.
+/// After a restart, a standby can also have offsets from its time as the primary, of which there is no record.
+pub(super) fn to_check(view: &State, stream: &Stream, partition: &Partition) -> Vec<(String, Option<WrittenOffset>)> {
+    let (Some(member), None) = (&stream.link, &partition.checkpoint) else { return Vec::new() };
+    let fills_standby = |link: &&Link| link.is_closed(&stream.spec.target.instance);
+    let link = view.link_of_stream(stream).filter(|link| partition.is_restarted() && fills_standby(link));
+    let places = link.into_iter().flat_map(|link| link.homes.keys()).filter(|place| place.topic == member.topic);
     let sharing = view.partitions_of(stream.id).filter(|(_, other)| other.target == partition.target);
     let records = sharing.flat_map(|(_, other)| other.group_offsets.iter());
-    records.map(|(group, written)| (group.clone(), *written)).collect()
+    let recorded = records.map(|(group, written)| (group.clone(), Some(*written)));
+    recorded.chain(places.map(|place| (place.group.clone(), None))).collect()
 }
 
-/// Moves those that are past the end of the queue to its end, unless consumers have moved them.
+/// Moves those that are past the end of the queue to its end. One with a record stays if consumers have moved it.
 pub(super) async fn set_back(committed: &PartitionSnapshot, client: &Client) -> Result<(), Error> {
     let PartitionSnapshot { partition, stream, target, old_offsets, .. } = committed;
     if old_offsets.is_empty() {
@@ -50,10 +54,11 @@ pub(super) async fn set_back(committed: &PartitionSnapshot, client: &Client) -> 
     }
     let queue = queue_of(&stream.spec.target.topic, &partition.target);
     let end = client.maximum_offset(&queue).await?;
-    for (group, written) in old_offsets.iter().filter(|(_, written)| written.offset > end) {
+    for (group, written) in old_offsets.iter().filter(|(_, written)| written.is_none_or(|last| last.offset > end)) {
         let group = within(&target.spec, group);
+        let is_old = |found| found > end && written.is_none_or(|last| last.explains(found));
         let lower = async {
-            if client.group_offset(&queue, &group).await?.is_some_and(|found| found > end && written.explains(found)) {
+            if client.group_offset(&queue, &group).await?.is_some_and(is_old) {
                 client.write_group_offset(&queue, &group, end).await?;
                 tracing::info!(group, end, "an offset from before a loss is set back");
             }
