@@ -17,6 +17,7 @@ use causeway_core::link::{
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind::{self, Failover, Switchover};
 use causeway_core::outcome::{MoveRefusal, Outcome, Refusal, ShapeRefusal, SwitchRefusal};
+use causeway_core::overlap::Overlap;
 use causeway_core::partition::RaisedFault;
 use causeway_core::state::State;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
@@ -109,7 +110,7 @@ impl Replica {
     /// Ends all operations and comparisons.
     fn settle(&mut self) {
         self.start_streams();
-        self.apply(self.comparison());
+        self.apply(self.comparison(&Overlap::default()));
     }
 
     /// Ends all operations, and creates the streams that are missing.
@@ -136,11 +137,11 @@ impl Replica {
         }
     }
 
-    fn comparison(&self) -> Command {
+    fn comparison(&self, overlap: &Overlap) -> Command {
         let streams = self.state.streams.values().filter_map(|stream| {
             let partitions = self.state.partitions_of(stream.id).map(|(id, _)| ComparedPartition {
                 partition: id.clone(),
-                overlap: Default::default(),
+                overlap: overlap.clone(),
                 fingerprint: None,
             });
             Some(ComparedStream {
@@ -276,7 +277,7 @@ fn an_outdated_comparison_starts_no_stream() {
     let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
     let compare = Command::Recovery(RecoveryCommand::Compare { stream: replica.state.streams[&name("ab.orders")].id });
     replica.apply(compare.clone());
-    let outdated = replica.comparison();
+    let outdated = replica.comparison(&Overlap::default());
     replica.apply(compare);
     replica.apply(outdated);
     assert_eq!(replica.begin("ab", Switchover), Some(SwitchRefusal::Filling));
@@ -320,8 +321,8 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         replica.start_streams();
         replica.add_partitions();
     }
-    // The instances that have written offsets in the end.
-    let kept_at = |version, acts: fn(&mut Replica)| {
+    // The instances that have written offsets after a comparison that found `held` of `end` messages in common.
+    let kept_with = |version, (held, end), acts: fn(&mut Replica)| {
         let mut replica = Replica::new(version, &["ab"]);
         replica.moved("ab", Switchover);
         replica.add_partitions();
@@ -330,14 +331,19 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         acts(&mut replica);
         replica.start_streams();
         replica.add_partitions();
-        assert_eq!(replica.apply(replica.comparison()), Outcome::Recorded { refused: 0 });
+        let overlap = Overlap { compared: 0..end, held: Vec::from_iter(Some(0..held)), ..Overlap::default() };
+        assert_eq!(replica.apply(replica.comparison(&overlap)), Outcome::Recorded { refused: 0 });
         assert!(replica.link("ab").extensions.written_before_refill.is_empty());
         let kept = replica.state.partitions.iter().filter(|(_, partition)| partition.group_offsets == written);
         String::from_iter(
             kept.map(|(id, _)| replica.state.stream_by_id(id.stream).unwrap().spec.target.instance.as_str()),
         )
     };
-    assert_eq!(kept_at(CURRENT_VERSION, refill), "b");
+    assert_eq!(
+        [(3, 3), (3, 5), (2, 2), (0, 5)].map(|found| kept_with(CURRENT_VERSION, found, refill)),
+        ["b", "b", "", ""]
+    );
+    let kept_at = |version, acts| kept_with(version, (3, 3), acts);
     assert_eq!(kept_at(CURRENT_VERSION, |replica| (0..2).for_each(|_| refill(replica))), "b");
     assert_eq!(kept_at(7, refill), "");
     let after_a_fault = kept_at(CURRENT_VERSION, |replica| {

@@ -7,8 +7,9 @@ use super::State;
 use crate::command::GroupOffsets;
 use crate::group_offset::{MAXIMUM_GROUP_OFFSETS, MAXIMUM_GROUP_OFFSETS_PER_COMMAND, WrittenOffset, WrittenOffsets};
 use crate::ids::{NodeId, StreamId};
-use crate::link::Link;
+use crate::link::{ComparedPartition, ComparedStream, Link};
 use crate::outcome::{Limit, Outcome, Refusal};
+use crate::overlap::Overlap;
 use crate::stream::Stream;
 
 impl State {
@@ -58,14 +59,24 @@ impl State {
         kept
     }
 
-    /// Gives the offsets that a refill has kept to the first new partition of each target queue.
-    pub(super) fn restore_group_offsets(&mut self, stream: &Stream) -> Option<()> {
+    /// Gives the offsets that a refill has kept to the first new partition of each target queue. Leaves out a queue
+    /// that may have begun again unnoticed, which would look like a reset of its groups.
+    pub(super) fn restore_group_offsets(&mut self, stream: &Stream, compared: &[ComparedStream]) -> Option<()> {
         let (name, ids) = (&stream.link.as_ref()?.link, self.partition_ids(stream.id));
         self.links.get(name).filter(|link| is_refilling(link) && !link.extensions.written_before_refill.is_empty())?;
+        let opposite = compared.iter().filter(|other| other.stream != stream.id).flat_map(|other| &other.partitions);
+        let overlaps =
+            BTreeMap::from_iter(opposite.filter_map(|ComparedPartition { partition: id, overlap, .. }| {
+                Some((self.partitions.get(id)?.source(id).queue_id(), overlap))
+            }));
         let kept = &mut self.links.get_mut(name)?.extensions.written_before_refill;
         for id in ids {
             let partition = self.partitions.get_mut(&id)?;
-            if let Some(offsets) = kept.remove(&(stream.spec.target.clone(), partition.target.clone())) {
+            if let Some(offsets) = kept.remove(&(stream.spec.target.clone(), partition.target.clone()))
+                && overlaps
+                    .get(&partition.target)
+                    .is_none_or(|overlap| offsets.values().all(|last| fits(*last, overlap)))
+            {
                 partition.group_offsets = offsets;
             }
         }
@@ -79,6 +90,11 @@ impl State {
             partition.group_offsets = Arc::default();
         }
     }
+}
+
+/// False if a queue ends before an offset that was written for it, or the standby lacks the message before that offset.
+fn fits(written: WrittenOffset, overlap: &Overlap) -> bool {
+    written.offset <= overlap.compared.end && overlap.holds(written.offset.saturating_sub(1)) != Some(false)
 }
 
 /// True if neither a loss nor a move has followed the refill that an operator asked for.

@@ -333,7 +333,7 @@ impl State {
         for ComparedStream { stream: id, partitions, .. } in compared {
             let Some(mut stream) = self.stream_by_id(*id).cloned() else { continue };
             partitions.iter().for_each(|found| self.take_overlap(&stream, found, entry.at));
-            self.restore_group_offsets(&stream);
+            self.restore_group_offsets(&stream, compared);
             if stream.desired == DesiredState::Running
                 && self.partitions_of(*id).any(|(_, partition)| partition.lacking() > 0)
             {

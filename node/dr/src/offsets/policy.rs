@@ -67,17 +67,16 @@ pub(super) fn judge(
             Some(written) => written.replaced.is_none().then_some(written.offset),
             None => noted.map(|noted| noted.offset),
         };
-        if standing.found.is_some_and(|found| Some(found) < confirmed.min(Some(standing.wanted))) {
+        // Where the group would be placed: it passes no message that was produced here and is unconsumed.
+        let wanted = standing.unconsumed.map_or(standing.wanted, |next| next.min(standing.wanted));
+        if standing.found.is_some_and(|found| Some(found) < confirmed.min(Some(wanted))) {
             judgement.gone_back.insert(standing.place.queue.broker.clone());
         }
         if noted.is_some_and(|noted| noted.is_written && standing.found.is_none_or(|found| found < noted.offset)) {
             judgement.not_taken.get_or_insert_with(|| standing.place.clone());
         }
         // The group went back at the source, over copies of messages that were produced here.
-        if let Some(next) =
-            standing.unconsumed.filter(|next| author == Some(Author::Link) && Some(*next) < standing.found)
-        {
-            let wanted = next.min(standing.wanted);
+        if author == Some(Author::Link) && standing.unconsumed.is_some_and(|next| Some(next) < standing.found) {
             judgement.due.push((TargetOffsets { wanted, ..standing.clone() }, standing.found));
             continue;
         }

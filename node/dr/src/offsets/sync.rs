@@ -36,6 +36,7 @@ use causeway_core::outcome::Outcome;
 use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
+use causeway_core::topic::Endpoint;
 use causeway_replication::lease::Lease;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::ClientPool;
@@ -106,12 +107,17 @@ type Due<'a> = Vec<(&'a GroupTopic, Judgement, Option<String>)>;
 
 impl SyncState {
     /// Forgets what a reset of the link has outdated. A refill leaves the primary as it is, and the noted offsets
-    /// show that a group was set back there meanwhile, also in queues without a committed record.
-    fn follow_reset(&mut self, link: &Link, (source, _): CopyDirection<'_>) {
+    /// show that a group was set back there meanwhile. Where a committed record is kept, the comparison decides if that
+    /// still holds.
+    fn follow_reset(&mut self, link: &Link, (source, target): CopyDirection<'_>) {
         if self.reset_at != link.extensions.reset_at {
             let old = std::mem::replace(self, Self { reset_at: link.extensions.reset_at, ..Self::default() });
             if link.is_closed(source) && link.is_refill_asked() {
                 self.noted = old.noted;
+                self.noted.retain(|(_, TopicQueue { topic, queue }), _| {
+                    let topic = Endpoint { instance: target.clone(), topic: topic.clone() };
+                    !link.extensions.written_before_refill.contains_key(&(topic, queue.clone()))
+                });
             }
         }
     }
