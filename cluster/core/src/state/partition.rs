@@ -194,9 +194,7 @@ impl State {
             return Err(Refusal::FaultChanged(raised.fault));
         }
         let (was_compared, was_filling) = (partition.overlap().is_some(), partition.lacking() > 0);
-        let was_just_compared = partition.overlap().zip(partition.checkpoint.as_ref()).is_some_and(|(found, done)| {
-            !found.spans.is_empty() && found.compared.is_empty() && done.source_next == found.compared.start
-        });
+        let had_common = partition.overlap().is_some_and(|overlap| !overlap.spans.is_empty());
         match resolution {
             Resolution::Retry => {}
             Resolution::Skip => {
@@ -228,9 +226,9 @@ impl State {
         let epoch = partition.epoch;
         let has_lost_overlap = was_compared && partition.overlap().is_none();
         let is_comparing = self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some();
-        if self.has_deadlines() && (is_comparing || was_just_compared && has_lost_overlap) {
-            // A comparison that is under way has read the old position. One that has just ended may have read the new
-            // queue: the way back leaves out the messages that it found, and only the spans keep groups before them.
+        if self.has_deadlines() && (is_comparing || had_common && has_lost_overlap) {
+            // A comparison that is under way has read the old position. And the queue may still have messages in common
+            // with the target: without spans, the way back would copy them again, and no group could be placed in them.
             self.compare(id.stream, at);
         }
 
