@@ -46,7 +46,7 @@ pub(super) fn to_check(view: &State, stream: &Stream, partition: &Partition) -> 
     recorded.chain(places.map(|place| (place.group.clone(), None))).collect()
 }
 
-/// Moves those that are past the end of the queue to its end. One with a record stays if consumers have moved it.
+/// Moves those that are past the end of the queue to its end. A record counts only if it explains the offset.
 pub(super) async fn set_back(committed: &PartitionSnapshot, client: &Client) -> Result<(), Error> {
     let PartitionSnapshot { partition, stream, target, old_offsets, .. } = committed;
     if old_offsets.is_empty() {
