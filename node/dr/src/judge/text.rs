@@ -396,21 +396,16 @@ fn exclude_missing(facts @ Facts { link, node, .. }: &Facts<'_>) -> Option<Strin
     Some(format!("if you deleted these topics: causeway link update {} {flags}", link.spec.name))
 }
 
-/// The command that gives up a stream's queues at brokers without its topic. Name servers can keep their route.
+/// The command that gives up a stream's queues at brokers without its topic.
 fn retire_missing(facts: &Facts<'_>, stream: &StreamSurvey<'_>) -> Option<String> {
-    let (name, queues) = (&stream.committed.spec.name, stream.current());
-    let is_lost =
-        facts.instances.lost_at_primary.known().is_some_and(|lost| lost.contains(&stream.committed.spec.source.topic));
-    let missing = queues.filter(|part| match part.figures.as_ref().and_then(|now| now.condition.code) {
-        Some(ErrorCode::Unreachable) => {
-            let has_not_begun = part.committed.checkpoint.is_none() && all_answer(&facts.instances.silent_at_primary);
-            (is_lost || has_not_begun) && all_answer(&facts.instances.silent_at_standby)
-        }
-        code => code == Some(ErrorCode::TopicMissing),
+    let (name, primary) = (&stream.committed.spec.name, facts.instances.primary.known());
+    let missing = stream.current().filter(|part| {
+        primary.is_some_and(|at| at.without_topic.contains(part.id))
+            || part.figures.as_ref().and_then(|now| now.condition.code) == Some(ErrorCode::TopicMissing)
     });
     let flags = Vec::from_iter(missing.map(|part| format!("--queue {}", part.id.source))).join(" ");
     (!flags.is_empty())
-        .then(|| format!("if you took the topic off a broker: causeway stream retire-queues {name} {flags}"))
+        .then(|| format!("if a broker has lost the topic for good: causeway stream retire-queues {name} {flags}"))
 }
 
 /// Joins the first details, and counts the others.

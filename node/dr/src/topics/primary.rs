@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
+use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::Endpoint;
@@ -31,6 +32,8 @@ pub struct Primary {
     pub closed: BTreeSet<String>,
     /// Topics of the link that no master has.
     pub missing: BTreeSet<String>,
+    /// Partitions whose master answers, and does not have their topic.
+    pub without_topic: BTreeSet<PartitionId>,
     /// Selected topics without a stream.
     pub unfollowed: BTreeSet<String>,
     /// Queues that nobody copies, by topic.
@@ -106,6 +109,7 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         None => !followed.contains(&found.source),
     });
     Ok(Primary {
+        without_topic: without_topic(&client, (view, link), &tables, &moved).await,
         missing: moved
             .iter()
             .filter(|topic| !tables.values().any(|table| table.contains_key(*topic)))
@@ -117,6 +121,26 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         transactions,
         hazards: Hazards::read(&client, &tables, &routes).await,
     })
+}
+
+/// Partitions whose master lacks their topic. `tables` were read for the `moved` topics, which leaves out dead letters.
+async fn without_topic(
+    client: &Client,
+    (view, link): (&State, &Link),
+    tables: &Tables,
+    moved: &BTreeSet<String>,
+) -> BTreeSet<PartitionId> {
+    let streams = || view.selected_streams_from(link, &link.primary).map(|stream| (stream, &stream.spec.source.topic));
+    let others = Vec::from_iter(streams().map(|(_, topic)| topic).filter(|topic| !moved.contains(*topic)).cloned());
+    let asked = tables.keys().filter(|_| !others.is_empty());
+    let answers = asked.map(async |master| Some((Arc::clone(master), client.topics_on(master, &others).await.ok()?)));
+    let of_others = Tables::from_iter(join_all(answers).await.into_iter().flatten());
+    let missing = streams().flat_map(|(stream, topic)| {
+        let tables = if moved.contains(topic) { tables } else { &of_others };
+        view.partitions_of(stream.id)
+            .filter(|(id, part)| tables.get(part.source_broker(id)).is_some_and(|table| !table.contains_key(topic)))
+    });
+    missing.map(|(id, _)| id.clone()).collect()
 }
 
 /// Number of undecided half messages for these topics; none if a broker does not tell all of them.
@@ -167,4 +191,41 @@ pub(crate) async fn unread<'a>(
         }
     }
     Ok(unread)
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_rocketmq::stub::{Stub, StubOptions};
+    use causeway_runtime::connections::Purpose;
+    use causeway_runtime::connections::settings::ConnectionSettings;
+    use causeway_runtime::secrets::SecretStore;
+    use causeway_test_support::two_streams::{name, with_topics};
+    use tokio::sync::watch;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn partitions_without_a_topic_are_found_also_among_topics_that_no_move_closes() {
+        let mut view = with_topics(4).state;
+        for id in Vec::from_iter(view.partitions.keys().cloned()) {
+            view.partitions.get_mut(&id).unwrap().queue.broker = Some("stub".into());
+        }
+        let stub = Stub::start(StubOptions::default()).await.unwrap();
+        view.instances.get_mut(&name("qingdao")).unwrap().spec.name_servers = vec![stub.address()];
+        let directory = tempfile::tempdir().unwrap();
+        let secrets = Arc::new(SecretStore::open(directory.path()).unwrap());
+        let (_sender, watched) = watch::channel(Arc::new(view.clone()));
+        let instances = Arc::new(ClientPool::new(watched, secrets, ConnectionSettings::default(), name("default")));
+        let client = instances.connect(&name("qingdao"), Purpose::Lookup).await.unwrap();
+        stub.store().create_topic("t0", 1);
+        stub.store().create_topic("t2", 1);
+
+        let moved = ["t0", "t1"].map(str::to_owned);
+        let tables = Tables::from([("stub".into(), client.topics_on("stub", &moved).await.unwrap())]);
+        let (link, moved) = (&view.links[&name("dr")], moved.into());
+        let found = without_topic(&client, (&view, link), &tables, &moved).await;
+        let streams = view.streams.values().filter(|stream| found.iter().any(|id| id.stream == stream.id));
+        assert_eq!(Vec::from_iter(streams.map(|stream| &stream.spec.source.topic)), ["t1", "t3"]);
+        assert!(without_topic(&client, (&view, link), &Tables::new(), &moved).await.is_empty(), "nobody has answered");
+    }
 }
