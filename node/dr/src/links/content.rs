@@ -27,6 +27,24 @@ pub(crate) async fn lost(
     link: &Link,
     at: &Name,
 ) -> Result<Vec<String>, RequestError> {
+    let losses = find(instances, sample(view, link, at), at).await?;
+    let is_certain = losses.is_of_store || losses.is_partial || at == link.standby();
+    Ok(BTreeSet::from_iter(losses.streams.into_values()).into_iter().filter(|_| is_certain).collect())
+}
+
+/// Topics that one broker lacks, or that have lost messages there. The other brokers may be away.
+pub(crate) async fn lost_at_broker(
+    instances: &Arc<ClientPool>,
+    view: &State,
+    link: &Link,
+    (at, broker): (&Name, &str),
+) -> Result<BTreeSet<String>, RequestError> {
+    let mut queues = sample(view, link, at);
+    queues.retain(|expected| expected.queue.broker == broker);
+    Ok(find(instances, queues, at).await?.streams.into_values().collect())
+}
+
+fn sample<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> Vec<Expected<'a>> {
     let mut streams = Vec::from_iter(link.ends().into_iter().flat_map(|from| view.selected_streams_from(link, from)));
     streams.sort_by_cached_key(|stream| {
         let weights = open_partitions(view, stream).map(|(_, partition)| {
@@ -35,9 +53,10 @@ pub(crate) async fn lost(
         });
         Reverse(weights.max())
     });
-    let queues = streams.iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at));
-    let losses = timeout(REQUEST_TIMEOUT, Losses::among(instances, queues.map(Expected::with_copies).collect(), at));
-    let losses = losses.await.map_err(|_| RequestError::new(ErrorCode::TimedOut, silence(at)))??;
-    let is_certain = losses.is_of_store || losses.is_partial || at == link.standby();
-    Ok(BTreeSet::from_iter(losses.streams.into_values()).into_iter().filter(|_| is_certain).collect())
+    streams.into_iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at)).map(Expected::with_copies).collect()
+}
+
+async fn find(instances: &Arc<ClientPool>, queues: Vec<Expected<'_>>, at: &Name) -> Result<Losses, RequestError> {
+    let losses = timeout(REQUEST_TIMEOUT, Losses::among(instances, queues, at)).await;
+    losses.map_err(|_| RequestError::new(ErrorCode::TimedOut, silence(at)))?
 }

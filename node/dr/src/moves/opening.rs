@@ -11,21 +11,22 @@ use causeway_core::command::Command;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
-use causeway_core::operation::{MAXIMUM_WAIT_TEXT, Operation, Unopened};
+use causeway_core::operation::{MAXIMUM_WAIT_TEXT, Operation, OperationStep, Unopened};
 use causeway_core::state::State;
-use causeway_rocketmq::Client;
+use causeway_replication::request_error::RequestError;
+use causeway_rocketmq::{Client, TopicSettings};
 use causeway_runtime::proposer::Proposer;
 use futures::StreamExt as _;
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use crate::links::liveness::if_gone;
+use crate::links::liveness::{REQUEST_TIMEOUT, if_gone, in_time};
 use crate::links::routes::{Routes, Table, Tables, read_table};
 use crate::links::scope::{has_moved, topics_to_close, topics_to_open};
 use crate::links::{CONCURRENCY, client_with_masters, content};
 use crate::moves::driver::{SwitchoverDriver, within_step};
 use crate::observe::proof::brokers::{close_drained, probe_topic, refusal};
-use crate::offsets::leftovers::{Loss, try_clamp};
+use crate::offsets::leftovers::{Loss, clamp_at_brokers};
 
 /// Maximum number of times that the topics of a broker are checked, and changed if needed, per attempt.
 const MAXIMUM_CHECKS: usize = 4;
@@ -73,9 +74,6 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     pub(super) async fn open_primary(&self, view: &State, link: &Link) -> Result<(), Shortfall> {
         let (at, failed) =
             (&link.primary, |why: String| Shortfall { rest: unusable(link, &why), suits_failover: false });
-        if link.undecided && link.unopened().is_none_or(|rest| !rest.is_usable) {
-            self.clamp_before_failover(view, link).await;
-        }
         let changed = self.set_writable(view, link, at, true).await.map_err(failed)?;
         let lifted = self.lower_fence(link, at, &Vec::from_iter(changed.masters.iter().cloned())).await;
         let is_usable = changed.is_usable && lifted.is_ok();
@@ -86,28 +84,35 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         Err(Shortfall { rest, suits_failover: is_usable && is_reported })
     }
 
-    /// Sets back the offsets of lost copies at the new primary, before new messages hide them.
-    async fn clamp_before_failover(&self, view: &State, link: &Link) {
-        let at = &link.primary;
-        let warn = |why: &str| {
-            tracing::warn!(link = %link.spec.name, %at, why, "a failover goes on without a check for lost copies");
+    /// Sets back the offsets of lost copies at a broker of the new primary, before new messages hide them. The link
+    /// misses copies only while its source answers.
+    async fn clamp_before_failover(&self, view: &State, link: &Link, broker: &str, table: &Table) {
+        let (instances, at) = (&self.instances, &link.primary);
+        let is_first = |operation: &Operation| operation.step == OperationStep::Opening && !operation.is_held_up();
+        // Groups may be consuming what an earlier attempt has opened.
+        let is_opened = |settings: &TopicSettings| {
+            settings.permission.is_writable() && !link.operation.as_ref().is_some_and(is_first)
         };
-        let late = || warn(&format!("the check took longer than {} s", LOSS_TIMEOUT.as_secs()));
-        // The link misses copies only while its source answers.
-        if link.unopened().is_none() && link.operation.as_ref().is_some_and(|operation| !operation.is_held_up()) {
-            match timeout(LOSS_TIMEOUT, Box::pin(content::lost(&self.instances, view, link, at))).await {
-                Ok(Ok(lost)) => try_clamp(&self.instances, link, at, lost.into_iter().collect(), Loss::Found).await,
-                Ok(Err(failure)) => warn(&failure.why),
-                Err(_) => late(),
-            }
+        if table.values().all(is_opened) {
+            return;
         }
+        let clamp = async |mut topics: BTreeSet<String>| {
+            topics.retain(|topic| !table.get(topic).is_some_and(is_opened));
+            Box::pin(clamp_at_brokers(instances, link, (at, |other| other == broker), &topics, Loss::Found)).await
+        };
+        let lost = Box::pin(content::lost_at_broker(instances, view, link, (at, broker)));
+        let found = match in_time(Instant::now() + LOSS_TIMEOUT, lost).await {
+            Ok(lost) => in_time(Instant::now() + REQUEST_TIMEOUT, clamp(lost)).await,
+            Err(failure) => Err(failure),
+        };
         // These have no checkpoints that would show a loss, and their comparison waits for the lost primary.
         let waiting =
             view.selected_streams_from(link, link.standby()).filter(|stream| stream.comparing_since().is_some());
         let topics = waiting.map(|stream| stream.spec.target.topic.clone()).collect();
-        timeout(LOSS_TIMEOUT, try_clamp(&self.instances, link, at, topics, Loss::Possible))
-            .await
-            .unwrap_or_else(|_| late());
+        let possible = in_time(Instant::now() + LOSS_TIMEOUT, clamp(topics)).await;
+        if let Err(RequestError { why, .. }) = found.and(possible) {
+            tracing::warn!(link = %link.spec.name, %at, broker, why, "a failover goes on without a check for lost copies");
+        }
     }
 
     /// Opens what a failover could not open at its beginning.
@@ -164,9 +169,16 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             done: link.unopened().filter(|_| writable).map(|rest| &rest.opened),
             left: Cell::new(0),
         };
+        let changes = masters.iter().map(|master| {
+            change.at_broker(master, async |table| {
+                if writable && link.undecided {
+                    self.clamp_before_failover(view, link, master, table).await;
+                }
+            })
+        });
         let changed = tokio::select! {
             biased;
-            changed = join_all(masters.iter().map(|master| change.at_broker(master))) => changed,
+            changed = join_all(changes) => changed,
             never = self.show_progress(link, at, &change.left) => match never {},
         };
         let (mut tables, mut obstacle) = (Tables::new(), None);
@@ -216,13 +228,19 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// Returns the topics of a master once a check finds nothing to change.
-    async fn at_broker(&self, master: &str) -> Result<Table, String> {
+    /// Returns the topics of a master once a check finds nothing to change. Calls `prepare` before the first change.
+    async fn at_broker(&self, master: &str, prepare: impl AsyncFn(&Table)) -> Result<Table, String> {
         for check in 0..MAXIMUM_CHECKS {
             let table = read_table(self.client, master, self.topics).await?;
+            if self.done.is_some_and(|done| done.contains(master)) {
+                return Ok(table);
+            }
+            if check == 0 {
+                prepare(&table).await;
+            }
             let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
             let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
-            if due.is_empty() || self.done.is_some_and(|done| done.contains(master)) {
+            if due.is_empty() {
                 return Ok(table);
             }
             self.left.update(|left| left.saturating_add(due.len()));

@@ -46,13 +46,24 @@ pub(crate) async fn clamp_offsets(
     topics: &BTreeSet<String>,
     loss: Loss,
 ) -> Result<(), RequestError> {
+    clamp_at_brokers(instances, link, (at, |_| true), topics, loss).await
+}
+
+/// Like [`clamp_offsets`], at the brokers that `is_wanted` selects.
+pub(crate) async fn clamp_at_brokers(
+    instances: &Arc<ClientPool>,
+    link: &Link,
+    (at, is_wanted): (&Name, impl Fn(&str) -> bool),
+    topics: &BTreeSet<String>,
+    loss: Loss,
+) -> Result<(), RequestError> {
     // A paused link can fail over too.
     if topics.is_empty() || link.spec.groups.include.is_empty() {
         return Ok(());
     }
     let ((client, masters), names) = (client_with_masters(instances, at).await?, GroupNames::of(instances.spec(at)));
     let mut queues = BTreeMap::<_, Vec<_>>::new();
-    for broker in masters {
+    for broker in masters.into_iter().filter(|broker| is_wanted(broker)) {
         for found in unless_refused(client.committed_offsets(&broker).await)? {
             if found.offset > 0
                 && topics.contains(&found.topic)

@@ -93,7 +93,7 @@ pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<
     // Only nodes write traces, and their topic appears with the first event of a bus.
     let view = asker.whole;
     let traces = BTreeSet::from_iter(view.catalog.all_buses().map(|bus| view.primary_of(&bus.trace_topic())));
-    let has_producers = |topic: Endpoint| !traces.contains(&view.primary_of(&topic));
+    let has_producers = |topic: Endpoint| traces.is_empty() || !traces.contains(&view.primary_of(&topic));
     // Their queues at the standby are not known yet, and may differ.
     let mut new = Vec::from_iter(instances.primary.known().into_iter().flat_map(|primary| &primary.unfollowed));
     new.retain(|topic| {
@@ -101,7 +101,14 @@ pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<
     });
     let new = (!new.is_empty()).then(|| format!("these topics are not followed yet: {}", named(new)));
     let mut resharded = Vec::from_iter(instances.proof.known().into_iter().flat_map(|proof| &proof.resharded));
-    resharded.retain(|topic| has_producers(Endpoint { instance: link.standby().clone(), topic: (*topic).clone() }));
+    // Before the first move, only the stream tells which topic of the primary one of the standby belongs to.
+    let sources = view.selected_streams_from(link, &link.primary).map(|stream| &stream.spec);
+    let of_traces = sources.filter(|spec| !has_producers(spec.source.clone())).map(|spec| &spec.target.topic);
+    let of_traces = BTreeSet::from_iter(of_traces);
+    resharded.retain(|topic| {
+        !of_traces.contains(topic)
+            && has_producers(Endpoint { instance: link.standby().clone(), topic: (*topic).clone() })
+    });
     let resharded = (!resharded.is_empty())
         .then(|| format!("these topics have other queues at {}: {}", link.standby(), named(resharded)));
     let unknown = instances.clients.failure().map(ToString::to_string);
