@@ -35,6 +35,8 @@ pub(super) struct Judgement {
     pub(super) is_ahead: bool,
     /// True if it is past the offset that the link wrote last, and past a message that is unconsumed at the source.
     pub(super) has_advanced: bool,
+    /// True if it is past such a message, whoever has set its offset.
+    pub(super) is_past_unconsumed: bool,
     /// Brokers of the target with an offset that is lower than it was: somebody reset it, or they were killed.
     pub(super) gone_back: BTreeSet<String>,
     /// A queue in which the target has a smaller offset than this node wrote.
@@ -61,8 +63,9 @@ pub(super) fn judge(
             continue;
         }
         let is_past_written = written.is_some_and(|written| standing.found > Some(written.offset));
-        judgement.has_advanced |=
-            is_past_written && standing.unconsumed.is_some_and(|next| Some(next) < standing.found);
+        let is_past_unconsumed = standing.unconsumed.is_some_and(|next| Some(next) < standing.found);
+        judgement.is_past_unconsumed |= is_past_unconsumed;
+        judgement.has_advanced |= is_past_written && is_past_unconsumed;
         let confirmed = match written {
             Some(written) => written.replaced.is_none().then_some(written.offset),
             None => noted.map(|noted| noted.offset),
@@ -76,7 +79,7 @@ pub(super) fn judge(
             judgement.not_taken.get_or_insert_with(|| standing.place.clone());
         }
         // The group went back at the source, over copies of messages that were produced here.
-        if author == Some(Author::Link) && standing.unconsumed.is_some_and(|next| Some(next) < standing.found) {
+        if author == Some(Author::Link) && is_past_unconsumed {
             judgement.due.push((TargetOffsets { wanted, ..standing.clone() }, standing.found));
             continue;
         }

@@ -55,7 +55,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let due_at = |broker| judgement.due.iter().map(|(at, _)| at).filter(move |at| at.place.queue.broker == broker);
         // Offsets also go back with a queue that begins again. A loss at another broker does not explain them.
         let is_reset = judgement.gone_back.iter().any(|broker| !due_at(&**broker).any(|at| self.has_begun_again(at)));
-        let is_moved = judgement.is_moved || (is_reset || judgement.has_advanced) && self.link.is_closed(source);
+        // Before the first comparison there was no record that would show commits.
+        let is_consuming = async || judgement.is_past_unconsumed && ends.is_consumed_at_target(group).await == Ok(true);
+        let is_moved = judgement.is_moved
+            || self.link.is_closed(source) && (is_reset || judgement.has_advanced || is_consuming().await);
         if is_moved {
             // The way back may have yet to notice such a loss.
             for standing in judgement.gone_back.iter().flat_map(|broker| due_at(broker)) {
