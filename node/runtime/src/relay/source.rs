@@ -2,8 +2,8 @@
 //!
 //! [`Read::connection`] numbers the connections, as for a direct source. The number changes with the relay's process,
 //! with its connection to a broker, and between relayed and direct reads. After each change, the loop compares the last
-//! copied record, so records of a recreated queue are never mixed with earlier ones. A relay that is interrupted and
-//! answers again over the same broker connection keeps its number, and is asked again from the next offset.
+//! copied record, so records of a recreated queue are never mixed with earlier ones. It also changes when a stream
+//! from a relay was interrupted or given up: the next one knows nothing of the records before it.
 
 use std::num::NonZeroUsize;
 use std::pin::pin;
@@ -155,7 +155,7 @@ impl<D: Source> Shared<D> {
                 Err(setback) => setback,
             };
             // The rest of its batches is requested again, possibly from another relay.
-            state.following = None;
+            self.stop_following(state);
             state.sends_rules = has_rules(&self.relayed.rules);
             state.target_topic = self.relayed.target.topic;
             state.asks_traces = settings.sampling.is_some();
@@ -306,15 +306,16 @@ impl<D: Source> Shared<D> {
             // Nothing is in flight at the end of the queue, so a large window can be returned.
             let is_idle = read.records.is_empty() && read.left_out.is_none();
             let is_wide = following.window() > settings.first_window_bytes;
+            let connection = self.number(answered);
             if is_idle && is_wide && self.relayed.relaying.windows.is_scarce() {
-                state.following = None;
+                self.stop_following(state);
             }
             state.way.worked();
             state.has_relayed = true;
             if std::mem::take(&mut state.is_interrupted) {
                 self.relayed.relaying.figures.resumed();
             }
-            return Ok(Read { connection: self.number(answered), ..read });
+            return Ok(Read { connection, ..read });
         }
     }
 
@@ -358,6 +359,14 @@ impl<D: Source> Shared<D> {
         let stream = self.open(node, wanted, settings.first_window_bytes)?;
         let figures = Arc::clone(&relaying.figures);
         Ok(Following::new(node, stream, hold, settings.window_bytes, from, figures))
+    }
+
+    /// Drops the stream from a relay. The queue may be created again before the next one begins, so that gets a new
+    /// number.
+    fn stop_following(&self, state: &mut State) {
+        state.following = None;
+        let mut numbers = self.numbers.lock().unwrap_or_else(PoisonError::into_inner);
+        numbers.known.retain(|(via, _)| matches!(via, Via::Direct(_)));
     }
 
     fn number(&self, answered: Answered) -> u64 {

@@ -159,13 +159,14 @@ async fn who_answers_is_reported_by_a_number_that_changes_with_the_connection_an
     assert!(direct != first && direct != reconnected);
     pair.refuse(None);
     sleep(pair.settings.direct_longest).await;
-    assert_eq!(number().await, reconnected, "the same relay over the same connection");
+    let resumed = number().await;
+    assert!(resumed != direct && resumed != reconnected, "the same relay and connection, after an interruption");
     pair.relay.shutdown().await;
     pair.start_relay_again().await;
     let other_process = timeout(PATIENT, async {
         loop {
             let now = number().await;
-            if now != direct && now != reconnected {
+            if now != direct && now != resumed {
                 return now;
             }
             sleep(Duration::from_millis(20)).await;
