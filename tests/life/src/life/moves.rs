@@ -68,7 +68,7 @@ impl Life {
 
     /// Waits for its end. Unless something has just failed, it has to keep what readiness and its plan say.
     pub(super) async fn switch_over(&mut self, index: usize, route_seconds: &str) -> Checked<bool> {
-        let (link, is_settled) = (self.links.movable(index), self.is_settled());
+        let (mut link, is_settled) = (self.links.movable(index), self.is_settled());
         let mut pauses = BTreeMap::new();
         for topic in self.topics.clone() {
             pauses.extend((!self.route(topic).await.is_empty()).then_some((topic, None)));
@@ -77,6 +77,8 @@ impl Life {
             Ok(plan) => plan,
             Err(_) if !is_settled || !self.findings().await.is_empty() => return Ok(false),
             Err(_) => {
+                // Another move may have ended meanwhile.
+                link = self.links.movable(index);
                 let again = self.begin_switchover(index, route_seconds).await;
                 again.or_else(|refusal| {
                     Checker::Ready.fails(format!("{} is ready, and refuses: {refusal}", link.name))
