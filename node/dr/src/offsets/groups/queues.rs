@@ -207,7 +207,9 @@ impl<'a> Queues<'a> {
                 standing.unconsumed =
                     back.and_then(|back| translator.next_original(back.id, *consumed.get(&back.copies)?));
                 self.common.hold_back(standing, consumed);
-                hold_before_lost(standing, &of_parts, |part| self.scope.is_relayed(group, &part.source.topic));
+                let is_relayed = |part: &Part<'_>| self.scope.is_relayed(group, &part.source.topic);
+                let to_old_primary = self.scope.link.copies_both_ways() && self.scope.link.is_closed(self.scope.way.1);
+                hold_before_lost(standing, &of_parts, is_relayed, to_old_primary);
             }
         }
         looks
@@ -215,11 +217,13 @@ impl<'a> Queues<'a> {
 }
 
 /// Keeps a group in its place while it needs messages that the source has lost. The target may still have them, and
-/// nothing says where. They had expired before a comparison, or the group gets them at a third instance.
+/// nothing says where. They had expired before a comparison, or the group gets them at a third instance. A group that
+/// has consumed nothing may also have stayed at an old primary, without a trace.
 fn hold_before_lost(
     standing: &mut TargetOffsets,
     consumed: &[(&Part<'_>, i64)],
     is_relayed: impl Fn(&Part<'_>) -> bool,
+    to_old_primary: bool,
 ) {
     let Some(found) = standing.found else { return };
     let is_before = |(part, next): &(&Part<'_>, i64)| {
@@ -229,7 +233,7 @@ fn hold_before_lost(
             found < overlap.copies_from && overlap.spans.iter().all(|span| *next < span.source.start) && needs_expired()
         });
         let is_before_restart = Some(*next) <= restarted_at(part.partition) && !has_new_target(part.partition);
-        is_before_comparison || (is_before_restart && is_relayed(part))
+        is_before_comparison || (is_before_restart && (to_old_primary && *next == 0 || is_relayed(part)))
     };
     if consumed.iter().any(is_before) {
         let TargetOffsets { wanted, committed, clear, reached, .. } = standing;
