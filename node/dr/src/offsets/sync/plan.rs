@@ -64,7 +64,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             for standing in judgement.gone_back.iter().flat_map(|broker| due_at(broker)) {
                 let queue = TargetQueue { client: ends.target.clone(), queue: standing.place.queue() };
                 let checked = self.expect_copies(&queue, standing).and_then(|()| self.expect_originals(ends, standing));
-                if let Err(RequestError { why, .. }) = Box::pin(checked).await {
+                if let Err(RequestError { why, .. }) = Box::pin(checked).await
+                    && !is_removed(&queue).await
+                {
                     return leave(why);
                 }
             }
