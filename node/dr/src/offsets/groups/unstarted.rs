@@ -6,7 +6,7 @@ use causeway_core::link::GroupTopic;
 use causeway_core::partition::Partition;
 use causeway_replication::overlap::open_partitions;
 
-use super::{Compared, Comparison, Ends, Scope, TopicQueue};
+use super::{Compared, Comparison, Ends, Scope, TopicQueue, restarted_at};
 use crate::offsets::policy::is_only_at;
 
 /// Gives the group the offset 0 in these queues, so that a comparison includes them. Returns true if there are any.
@@ -33,7 +33,9 @@ pub(super) fn add_offsets(ends: &Ends, scope: &Scope<'_>, Compared { source, tar
                 let group = ends.source_names.own(full).filter(|group| scope.selects(group))?;
                 let found = *target.groups.get(&ends.target_names.full(&group))?.get(&there)?;
                 // If the link wrote it, the primary has had an offset, and has dropped it with the topic.
-                partition.group_offsets.get(&group).is_none_or(|written| !written.explains(found)).then_some(found)
+                let is_own = partition.group_offsets.get(&group).is_some_and(|written| written.explains(found));
+                // `follow-group` sets a group back only to a restart, and the primary may have messages before that.
+                (!is_own || restarted_at(partition) > Some(0)).then_some(found)
             };
             let groups = readers.iter().filter(is_unstarted).filter(|full| at_target(full) > Some(0));
             added.extend(groups.map(|full| (full.clone(), here.clone())));
