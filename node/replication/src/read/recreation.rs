@@ -11,12 +11,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use causeway_core::checkpoint::EXPIRED;
 use causeway_core::error_code::ErrorCode;
 use causeway_rocketmq::wire::record::Record;
 
 use crate::boundary::fingerprint_at;
-use crate::ports::{Bounds, Queue, Read, Source};
+use crate::ports::{Bounds, LeftOut, Queue, Read, Source};
 use crate::request_error::RequestError;
 
 /// Size of a record without body, topic and properties, in bytes.
@@ -30,10 +29,44 @@ pub struct RecreationGuard<S> {
     last: Arc<Mutex<Option<LastRead>>>,
 }
 
+/// A record that was read, or had expired. Another one at its offset belongs to a new queue.
+#[derive(Debug, Clone, Copy)]
+pub struct KnownRecord {
+    pub offset: i64,
+    fingerprint: u64,
+}
+
+impl KnownRecord {
+    /// The last record that a read from an offset has identified.
+    pub fn last_of(read: &Read, offset: i64) -> Option<Self> {
+        if let Some(LeftOut { last, .. }) = read.left_out {
+            return last.fingerprint.map(|fingerprint| Self { offset: last.offset, fingerprint });
+        }
+        let expired = || fingerprint_at(read, offset).map(|fingerprint| Self { offset, fingerprint });
+        read.records.last().map(Self::of).or_else(expired)
+    }
+
+    fn of(record: &Record) -> Self {
+        Self { offset: record.queue_offset, fingerprint: record.fingerprint() }
+    }
+
+    /// Compares it with a later read of its offset.
+    ///
+    /// # Errors
+    /// [`RequestError`] if another record is there. One that has expired proves nothing.
+    pub fn expect_in(self, read: &Read) -> Result<(), RequestError> {
+        let found = read.records.first().filter(|record| record.queue_offset == self.offset);
+        if found.is_none_or(|record| record.fingerprint() == self.fingerprint) {
+            return Ok(());
+        }
+        let why = format!("the source has another message at offset {} than when it was read", self.offset);
+        Err(RequestError::new(ErrorCode::InstanceRefused, why))
+    }
+}
+
 #[derive(Clone, Copy)]
 struct LastRead {
-    offset: i64,
-    fingerprint: u64,
+    record: KnownRecord,
     /// Position in the commit log.
     position: i64,
     /// End of the queue at that time.
@@ -46,14 +79,13 @@ impl LastRead {
     }
 
     fn at(record: &Record, read: &Read) -> Self {
-        let (offset, position) = (record.queue_offset, record.physical_offset);
-        Self { offset, fingerprint: record.fingerprint(), position, end: read.bounds.maximum }
+        Self { record: KnownRecord::of(record), position: record.physical_offset, end: read.bounds.maximum }
     }
 
     /// True if the commit log has room for a new queue between this record and a later one.
     fn leaves_room_before(&self, record: &Record) -> bool {
         let between = record.physical_offset.saturating_sub(self.position);
-        record.queue_offset > self.offset && between >= self.end.saturating_mul(SMALLEST_RECORD)
+        record.queue_offset > self.record.offset && between >= self.end.saturating_mul(SMALLEST_RECORD)
     }
 }
 
@@ -84,15 +116,8 @@ impl<S: Source> RecreationGuard<S> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn expect_unchanged(&self, last: LastRead) -> Result<(), RequestError> {
-        let read = self.source.read(last.offset, 1, Duration::ZERO).await?;
-        // A record that has expired proves nothing.
-        let found = read.records.first().filter(|record| record.queue_offset == last.offset);
-        if found.is_none_or(|record| record.fingerprint() == last.fingerprint) {
-            return Ok(());
-        }
-        let why = format!("the source has another message at offset {} than when it was read", last.offset);
-        Err(RequestError::new(ErrorCode::InstanceRefused, why))
+    async fn expect_unchanged(&self, known: KnownRecord) -> Result<(), RequestError> {
+        known.expect_in(&self.source.read(known.offset, 1, Duration::ZERO).await?)
     }
 }
 
@@ -100,8 +125,8 @@ impl<S: Source> Queue for RecreationGuard<S> {
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         let read = self.source.read(offset, maximum_messages, wait).await?;
         let Some(first) = read.records.first() else {
-            if fingerprint_at(&read, offset) == Some(EXPIRED) {
-                *self.last() = Some(LastRead { offset, fingerprint: EXPIRED, position: 0, end: 0 });
+            if let Some(record) = KnownRecord::last_of(&read, offset) {
+                *self.last() = Some(LastRead { record, position: 0, end: 0 });
             }
             return Ok(read);
         };
@@ -109,7 +134,7 @@ impl<S: Source> Queue for RecreationGuard<S> {
         let before = before.filter(|before| before.leaves_room_before(first));
         if let Some(before) = before.or_else(|| jumps_within(&read).then(|| LastRead::at(first, &read))) {
             // Boxed, because every read contains this future.
-            Box::pin(self.expect_unchanged(before)).await?;
+            Box::pin(self.expect_unchanged(before.record)).await?;
         }
         *self.last() = LastRead::of(&read);
         Ok(read)

@@ -2,8 +2,10 @@
 //!
 //! [`Read::connection`] numbers the connections, as for a direct source. The number changes with the relay's process,
 //! with its connection to a broker, and between relayed and direct reads. After each change, the loop compares the last
-//! copied record, so records of a recreated queue are never mixed with earlier ones. It also changes when a stream
-//! from a relay was interrupted or given up: the next one knows nothing of the records before it.
+//! copied record, so records of a recreated queue are never mixed with earlier ones.
+//!
+//! A relay notices a recreated queue only from the start of its stream on. So after the first reply of each stream, the
+//! last record from before it is read again.
 
 use std::num::NonZeroUsize;
 use std::pin::pin;
@@ -20,6 +22,7 @@ use causeway_core::rules::Rules;
 use causeway_replication::gauge::ReadPath;
 use causeway_replication::ports::{Bounds, Queue, Read, Source};
 use causeway_replication::read::budget::Hold;
+use causeway_replication::read::recreation::KnownRecord;
 use causeway_replication::request_error::RequestError;
 use causeway_rules::REVISION;
 use tokio::sync::Mutex;
@@ -69,6 +72,8 @@ struct Shared<D> {
 struct State {
     way: Way,
     following: Option<Following>,
+    /// The latest record from before the next stream.
+    known: Option<KnownRecord>,
     /// A relay has returned something since the last failure.
     has_relayed: bool,
     /// Relaying was interrupted, and has not resumed yet.
@@ -121,6 +126,7 @@ impl<D: Source> RelaySource<D> {
         let state = Mutex::new(State {
             way: Way::new(&relayed.relaying.settings),
             following: None,
+            known: None,
             has_relayed: false,
             target_topic: relayed.target.topic,
             is_interrupted: false,
@@ -155,7 +161,7 @@ impl<D: Source> Shared<D> {
                 Err(setback) => setback,
             };
             // The rest of its batches is requested again, possibly from another relay.
-            self.stop_following(state);
+            state.following = None;
             state.sends_rules = has_rules(&self.relayed.rules);
             state.target_topic = self.relayed.target.topic;
             state.asks_traces = settings.sampling.is_some();
@@ -202,7 +208,12 @@ impl<D: Source> Shared<D> {
     async fn ask(&self, state: &mut State, node: NodeId, question: Question) -> Result<Got, Setback> {
         match question {
             Question::Read { offset, maximum_messages, wait } if wait.is_zero() => {
-                self.look(node, offset, maximum_messages).await.map(Got::Read)
+                let read = self.look(node, offset, maximum_messages).await?;
+                // The next record may be of a new queue already: only one that the reader has compared is proof.
+                if state.known.is_none_or(|known| known.offset.saturating_add(1) != offset) {
+                    state.known = KnownRecord::last_of(&read, offset).or(state.known);
+                }
+                Ok(Got::Read(read))
             }
             Question::Read { offset, maximum_messages, wait } => {
                 if self.leave_slave.load(Ordering::Relaxed) {
@@ -278,6 +289,7 @@ impl<D: Source> Shared<D> {
             };
             let at_most = usize::try_from(maximum_messages).ok().and_then(NonZeroUsize::new);
             let limit = wait.saturating_add(settings.answer_limit);
+            let is_first = !following.has_answered();
             let next = following.next(at_most.map_or(1, NonZeroUsize::get), limit).await;
             let (read, answered) = match next {
                 // The relay forwarded an irregular read unchanged, and closed the stream.
@@ -306,9 +318,17 @@ impl<D: Source> Shared<D> {
             // Nothing is in flight at the end of the queue, so a large window can be returned.
             let is_idle = read.records.is_empty() && read.left_out.is_none();
             let is_wide = following.window() > settings.first_window_bytes;
+            if is_first && let Some(known) = state.known.filter(|known| known.offset < offset) {
+                // Taken out meanwhile, so that a read that is cancelled here does not leave an unchecked stream.
+                let unchecked = state.following.take();
+                let again = self.look(node, known.offset, 1).await?;
+                known.expect_in(&again).inspect_err(|_| state.known = None).map_err(Setback::Source)?;
+                state.following = unchecked;
+            }
+            state.known = KnownRecord::last_of(&read, offset).or(state.known);
             let connection = self.number(answered);
             if is_idle && is_wide && self.relayed.relaying.windows.is_scarce() {
-                self.stop_following(state);
+                state.following = None;
             }
             state.way.worked();
             state.has_relayed = true;
@@ -359,14 +379,6 @@ impl<D: Source> Shared<D> {
         let stream = self.open(node, wanted, settings.first_window_bytes)?;
         let figures = Arc::clone(&relaying.figures);
         Ok(Following::new(node, stream, hold, settings.window_bytes, from, figures))
-    }
-
-    /// Drops the stream from a relay. The queue may be created again before the next one begins, so that gets a new
-    /// number.
-    fn stop_following(&self, state: &mut State) {
-        state.following = None;
-        let mut numbers = self.numbers.lock().unwrap_or_else(PoisonError::into_inner);
-        numbers.known.retain(|(via, _)| matches!(via, Via::Direct(_)));
     }
 
     fn number(&self, answered: Answered) -> u64 {

@@ -119,6 +119,19 @@ async fn the_end_of_the_queue_is_reported_and_what_comes_later_arrives() {
 }
 
 #[tokio::test]
+async fn a_queue_that_is_created_again_before_a_stream_begins_is_not_read_on() {
+    let pair = Pair::new(queue(20), settings()).await;
+    let source = pair.source("*");
+    source.read(19, 1, Duration::ZERO).await.unwrap();
+    pair.queue.truncate(0);
+    pair.queue.append_all((100..130).map(message));
+    source.read(20, 1, Duration::ZERO).await.unwrap();
+    let refused = source.read(20, 1024, WAIT).await.unwrap_err();
+    assert!(refused.why.contains("another message at offset 19"), "{refused:?}");
+    brought(read_all(&source, 0, 30).await, &pair.queue.records());
+}
+
+#[tokio::test]
 async fn what_a_broker_allows_of_its_history_is_asked_of_the_relay_that_is_read_from() {
     let pair = Pair::new(queue(100), settings()).await;
     let source = pair.source("*");
@@ -159,14 +172,13 @@ async fn who_answers_is_reported_by_a_number_that_changes_with_the_connection_an
     assert!(direct != first && direct != reconnected);
     pair.refuse(None);
     sleep(pair.settings.direct_longest).await;
-    let resumed = number().await;
-    assert!(resumed != direct && resumed != reconnected, "the same relay and connection, after an interruption");
+    assert_eq!(number().await, reconnected, "the same relay over the same connection");
     pair.relay.shutdown().await;
     pair.start_relay_again().await;
     let other_process = timeout(PATIENT, async {
         loop {
             let now = number().await;
-            if now != direct && now != resumed {
+            if now != direct && now != reconnected {
                 return now;
             }
             sleep(Duration::from_millis(20)).await;
