@@ -225,6 +225,9 @@ impl Life {
         if advice.contains("check brokerPermission") {
             is_done |= self.reopen_brokers(link.primary).await;
         }
+        if advice.contains("and applications need 6") {
+            is_done |= self.reopen_brokers(link.standby).await;
+        }
         if advice.contains("no topic is copied") {
             is_done |= self.create_topic(TOPICS[usize::from(link.name != OWN_LINK)]).await;
         }
