@@ -223,6 +223,10 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         {
             self.expect_copies(&queue, standing).await?;
         }
+        // Without copies, only the target's own messages show that.
+        if passed.end > 0 && (standing.found.is_none() || consumed.is_empty()) {
+            Box::pin(self.expect_originals(ends, standing)).await?;
+        }
         // The way back passes the copies of a retired queue, although the group cannot consume their originals.
         let unconsumed =
             if passed.is_empty() { Vec::new() } else { memory.shared.unconsumed(self.view, group, standing) };
