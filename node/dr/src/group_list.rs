@@ -18,6 +18,7 @@ use crate::links::board::GroupRemarks;
 use crate::links::content;
 use crate::links::liveness::in_time;
 use crate::offsets::groups::{Comparison, Ends, GroupLook, Scope, count_expired, discount_backlogs, look};
+use crate::offsets::policy::homes_of;
 use crate::offsets::pops::Pops;
 use crate::offsets::skips::{Counter, Skips, SkipsByGroup, StandbyOffsets};
 use crate::offsets::stopped::Stopped;
@@ -261,8 +262,7 @@ fn shown(
     GroupFacts { looks, recorded, ahead, stranded, left_out }: GroupFacts,
     (remarks, missing): (&GroupRemarks, &[String]),
 ) -> GroupView {
-    let first = || GroupTopic { group: name.clone(), topic: String::new() };
-    let homes = || link.homes.range(first()..).take_while(|(place, _)| place.group == name).map(|(_, home)| home);
+    let homes = || homes_of(link, &name);
     let home = homes().find(|home| *home == link.standby()).or_else(|| homes().next()).cloned();
     let standings = || looks.iter().flat_map(|look| &look.standings);
     let repeated = standings().map(|standing| {

@@ -1,6 +1,6 @@
 //! Readiness, links and sites agree about messages that a group would skip.
 
-use causeway_tests::estate::{Estate, commit, topic};
+use causeway_tests::estate::{Estate, commit, group, topic};
 use causeway_tests::link::{GROUPS, LINK, READINESS, check, wait};
 use serde_json::{Value, json};
 
@@ -82,6 +82,29 @@ fn a_trial_consumer_at_the_standby_stops_a_switchover_in_either_direction() {
     let trail = pair.run("audit export");
     let accepted = Vec::from_iter(trail.lines().filter(|record| record.contains("link.accept")));
     assert!(matches!(accepted[..], [one] if one.contains("skips_ahead") && one.contains("\"15\"")), "{trail}");
+}
+
+#[test]
+fn a_group_without_offsets_at_the_primary_skips_only_if_it_has_run_there() {
+    let pair = Pair::start();
+    pair.source.stub.store().create_topic(&topic(0), 1);
+    for _ in 0..5 {
+        pair.source.stub.store().append(&topic(0), 0, b"order", b"").unwrap();
+    }
+    for broker in [&pair.source, &pair.target] {
+        broker.stub.store().groups.insert(group(0), json!({ "groupName": group(0), "consumeEnable": true }));
+    }
+    pair.run(CREATE);
+    wait(&pair.node, LINK, "the copies", |_| pair.target.stub.store().stored(&topic(0), 0).len() == 5);
+    wait_skipped(&pair, 0);
+    commit(&pair.target.stub.address(), 0, 3);
+    assert_eq!(pair.node.get(GROUPS)["items"], json!([]));
+
+    pair.source.stub.store().create_topic(&format!("%RETRY%{}", group(0)), 1);
+    wait_skipped(&pair, 3);
+    expect(&pair, SWITCHOVER, 5, "causeway link follow-group dr readers-0");
+    pair.run("link follow-group dr readers-0");
+    wait_skipped(&pair, 0);
 }
 
 #[test]

@@ -285,7 +285,7 @@ pub async fn look(
 ) -> Result<Comparison, RequestError> {
     let mut compared = Compared::default();
     let mut comparison = look_again(ends, scope, &mut compared, translator, pops.as_deref_mut()).await?;
-    if comparison.missing.is_empty() && unstarted::add_offsets(ends, scope, &mut compared) {
+    if comparison.missing.is_empty() && unstarted::add_offsets(ends, scope, &mut compared).await? {
         compared.due = DueGroups::default();
         let before = comparison;
         comparison = look_again(ends, scope, &mut compared, translator, pops).await?;

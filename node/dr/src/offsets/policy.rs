@@ -203,9 +203,14 @@ fn may_have_outlived_source(view: &State, link: &Link, topic: &str) -> bool {
 }
 
 /// True if the link knows a group, and this instance is its home in every topic.
-pub(super) fn is_only_at(link: &Link, group: &str, at: &Name) -> bool {
+fn is_only_at(link: &Link, group: &str, at: &Name) -> bool {
+    homes_of(link, group).map(|home| home == at).min() == Some(true)
+}
+
+/// The home of a group in each of its topics.
+pub(crate) fn homes_of<'a>(link: &'a Link, group: &str) -> impl Iterator<Item = &'a Name> {
     let homes = link.homes.range(GroupTopic { group: group.to_owned(), topic: String::new() }..);
-    homes.take_while(|(place, _)| place.group == group).map(|(_, home)| home == at).min() == Some(true)
+    homes.take_while(move |(place, _)| place.group == group).map(|(_, home)| home)
 }
 
 #[cfg(test)]

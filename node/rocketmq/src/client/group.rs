@@ -212,6 +212,14 @@ impl Client {
         self.create_topic_with_others(broker, &topic, &wanted).await
     }
 
+    /// True if name servers know the topic for a group's retries, which brokers create for its first consumer.
+    pub async fn has_retry_topic(&self, group: &str) -> Result<bool, Error> {
+        match self.refresh_route(&format!("{RETRY_TOPIC}{group}")).await {
+            Err(Error::TopicMissing { .. }) => Ok(false),
+            route => route.map(|_| true),
+        }
+    }
+
     /// Sets the committed offset of a group in one queue. Group and topic must exist.
     ///
     /// The last writer wins: a running consumer of the group will overwrite the offset. A broker that reset the offset
