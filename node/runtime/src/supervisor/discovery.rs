@@ -262,8 +262,10 @@ fn awaited_brokers(view: &State, stream: &Stream) -> BTreeSet<String> {
 /// True if a missing target topic is a loss. To create it again at a primary would hide that its store is new.
 fn has_used_target(view: &State, stream: &Stream) -> bool {
     let is_way_back = view.link_of_stream(stream).is_some_and(|link| link.is_closed(&stream.spec.source.instance));
+    // The opposite stream, or that of another link.
+    let has_read = |reader: &&Stream| reader.link.is_some() && view.partitions_of(reader.id).next().is_some();
     view.partitions_of(stream.id).any(|(_, partition)| partition.checkpoint.is_some())
-        || is_way_back && view.opposite_of(stream).is_some_and(|there| view.partitions_of(there.id).next().is_some())
+        || is_way_back && view.streams_reading(&stream.spec.target).iter().any(has_read)
 }
 
 /// `route` is that of the source topic, with the client that read it. `recognised` is the result for the target. The
