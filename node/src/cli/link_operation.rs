@@ -147,6 +147,10 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         None => session.screen.line(format!("how many transactions are open at {instance} is not known")),
     }
     if queues.is_empty() {
+        let link: LinkView = session.api.read(&session.api.get(&path(name))?)?;
+        if link.undecided {
+            session.screen.line(format!("let the link continue: causeway link divergence {name} --copy"));
+        }
         return Ok(Exit::Done);
     }
     let mut table = Table::new(vec![

@@ -195,9 +195,9 @@ table! {
         [refuse  refuse  refuse  refuse  -     ] NoMajority(String)
         [refuse  -       -       -       -     ] MajorityAtPrimary(String)
         [refuse  -       -       -       -     ] VotersAway(Vec<String>)
-        [warn    -       -       -       -     ] RegionsUnknown(Vec<String>)
         [warn    refuse  warn    refuse  refuse] Moving
         [warn    refuse  warn    refuse  -     ] Undecided(Obstacle)
+        [warn    -       -       -       -     ] RegionsUnknown(Vec<String>)
     }
     Rehearsal {
         [warn    -       -       -       -     ] NotRehearsed(Option<u64>)
