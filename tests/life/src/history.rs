@@ -32,10 +32,12 @@ pub(crate) enum Feature {
     Rule,
     /// Only in the simulated world.
     SlowLines,
+    /// Offsets that a primary keeps past the end of a queue are reset only when producers send to it again.
+    LateResets,
 }
 
 /// How many setups of a thousand have each feature.
-const FEATURES: [(Feature, u64); 9] = [
+const FEATURES: [(Feature, u64); 10] = [
     (Feature::OldPrimary, 600),
     (Feature::OldStandby, 250),
     (Feature::Star, 120),
@@ -45,6 +47,7 @@ const FEATURES: [(Feature, u64); 9] = [
     (Feature::Bus, 150),
     (Feature::Rule, 100),
     (Feature::SlowLines, 300),
+    (Feature::LateResets, 300),
 ];
 
 /// Seconds between steps: less and more than a round of offsets, a lease, and a search for queues.

@@ -58,6 +58,8 @@ struct Instance {
     has_lost_disks: bool,
     /// True once its retention has run.
     has_expired: bool,
+    /// True while its administrator puts off the reset of offsets from before a loss.
+    has_old_offsets: bool,
 }
 
 struct Life {

@@ -130,6 +130,19 @@ fn cleaned_queues_continue_and_a_truncated_one_does_not() {
 }
 
 #[test]
+fn a_stopped_group_skips_nothing_after_a_switchover_from_a_cleaned_primary() {
+    let (pair, source, target) = linked();
+    expire(&pair.source, usize::MAX);
+    pair.source.stub.store().clean_expired_queues();
+    source.wait_committed("billing", 0);
+    switch(&pair, "target");
+    target.send(40..50);
+    source.wait_held(40..50);
+    becomes(&Some((0, 0)), || skipped_and_repeated(&pair.node, "billing"));
+    assert_eq!(target.consume("billing"), Vec::from_iter(40..50));
+}
+
+#[test]
 fn a_refill_brings_originals_that_the_old_primary_has_deleted_and_nothing_returns() {
     let (pair, source, target) = linked();
     let group_has = |group, counts| becomes(&Some(counts), || skipped_and_repeated(&pair.node, group));

@@ -146,6 +146,8 @@ pub struct Comparison {
     pub deleted: BTreeSet<String>,
     /// Set if only these groups were compared, because nothing has changed for the others.
     pub only: Option<BTreeSet<String>>,
+    /// Highest offset of a compared group in each partition, if it is past the checkpoint.
+    pub past_checkpoints: BTreeMap<PartitionId, i64>,
     /// Committed offsets at the source, by the full names of their groups. Only [`look`] sets them.
     pub at_source: BTreeMap<String, Offsets>,
 }
@@ -391,6 +393,7 @@ pub(super) async fn look_again(
         deleted,
         missing,
         compared: queues.first_partitions(),
+        past_checkpoints: queues.past_checkpoints(selected.values().copied()),
         left_out: scope.left_out.clone(),
         only,
         at_source: BTreeMap::new(),

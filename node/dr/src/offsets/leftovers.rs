@@ -29,6 +29,8 @@ const MOST_GROUPS: usize = 1_000;
 /// What is known of the topics whose offsets are checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
+    /// Their queues are copied as they are, so only an offset past the end is wrong.
+    PastEnd,
     Possible,
     /// They have lost messages, so no offset in a queue that began again can be trusted.
     Found,
@@ -78,7 +80,8 @@ pub(crate) async fn clamp_at_brokers(
     let synced = &BTreeSet::from_iter(groups_at(link.other_instance(at))) - &groups_at(at).collect();
     let clamp = async |place: TopicQueue, mut groups: Vec<(String, i64)>| {
         let (first, end) = client.bounds_by_name(&place.queue()).await?;
-        let is_new = first == 0 && end > 0 && may_have_begun_again(&client, &place.queue()).await.unwrap_or(false);
+        let may_be_new = loss != Loss::PastEnd && first == 0 && end > 0;
+        let is_new = may_be_new && may_have_begun_again(&client, &place.queue()).await.unwrap_or(false);
         // The link writes these again, if the other instance has any.
         let is_synced = |full: &str| link.may_fill(at) && names.own(full).is_some_and(|group| synced.contains(&group));
         groups.retain(|(group, offset)| *offset > end || is_new && (loss == Loss::Found || is_synced(group)));

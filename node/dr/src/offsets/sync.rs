@@ -19,6 +19,7 @@
 //! the next comparisons.
 
 mod deliveries;
+mod past_end;
 mod plan;
 mod sources;
 
@@ -96,6 +97,7 @@ struct SyncState {
     shared: SharedQueues,
     corrector: Corrector,
     levels: deliveries::Levels,
+    unreached: past_end::Unreached,
     /// Reason why the queues of some brokers are left out.
     absent: Option<String>,
     remarks: GroupRemarks,
@@ -250,6 +252,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             memory.compared = Compared::default();
             return Ok(None);
         };
+        self.clamp_past_end(&comparison, &mut memory.unreached).await;
         let new = first_homes(&now, link, self.way, looks);
         // Their offsets may be those of a deleted topic with the same name.
         let at_standby = BTreeSet::from_iter(new.iter().filter(|(_, home)| link.is_closed(home)).map(|(at, _)| at));

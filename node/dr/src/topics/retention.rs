@@ -121,7 +121,7 @@ impl<P: Proposer + Sync> Refilling<P> {
             self.board.add_expired(link.id, messages);
             tracing::warn!(
                 stream = %stream.spec.name, queue = %id.source, fault = %raised.fault, ?resolution, messages,
-                "retention has removed no message that a consumer group needs, so copying continues"
+                "retention has caused a fault that needs no decision, so copying continues"
             );
         }
     }

@@ -121,6 +121,9 @@ impl Life {
         );
         let (origin, broker) =
             brokers.into_iter().find(|(at, broker)| self.world.broker_address(*at, *broker) == address)?;
+        if std::mem::take(&mut self.instances[origin].has_old_offsets) {
+            self.reset_old_offsets(origin, false).await;
+        }
         let (id, wire) = (self.ledger.messages.len(), &mut self.producer.wire);
         if wire.take_heartbeat(&address) {
             let heartbeat = json!({ "clientID": "127.0.0.1@shop", "producerDataSet": [{ "groupName": "shop" }] });

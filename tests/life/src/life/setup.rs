@@ -92,6 +92,7 @@ impl Life {
             known_password: 0,
             has_lost_disks: false,
             has_expired: false,
+            has_old_offsets: false,
         });
         self.set_password(at).await;
         self.api.insist("POST", "instances", &self.instance_settings(at)).await;

@@ -106,8 +106,15 @@ impl Life {
     /// Brokers keep offsets beyond the end of a queue that begins again. Groups that consume there would skip messages
     /// without Causeway too, so their administrator resets them.
     pub(super) async fn clear_old_offsets(&mut self, at: usize) {
+        let is_late = self.setup.has(Feature::LateResets);
+        self.instances[at].has_old_offsets = is_late;
+        self.reset_old_offsets(at, is_late).await;
+    }
+
+    pub(super) async fn reset_old_offsets(&mut self, at: usize, is_standby_only: bool) {
         let groups =
             self.ledger.groups.iter().filter(|(group, account)| [account.home, self.primary_for(group)].contains(&at));
+        let groups = groups.filter(|(group, _)| !is_standby_only || self.primary_for(group) != at);
         let groups = Vec::from_iter(groups.map(|(group, _)| *group));
         for queue in self.queues(at, &TOPICS).await {
             let end = self.admin.bound(&queue, request::GET_MAX_OFFSET).await;

@@ -124,6 +124,20 @@ impl<'a> Queues<'a> {
         places.filter_map(|place| self.parts.get_key_value(place)).collect()
     }
 
+    /// Highest offset of these groups in each partition, if it is past the checkpoint.
+    pub(super) fn past_checkpoints<'b>(&self, groups: impl Iterator<Item = &'b Offsets>) -> BTreeMap<PartitionId, i64> {
+        let mut highest = BTreeMap::new();
+        for consumed in groups {
+            for (part, offset) in self.of(consumed).into_values().flat_map(|parts| consumed_of(parts, consumed)) {
+                if part.partition.checkpoint.as_ref().is_some_and(|done| done.source_next < offset) {
+                    let known = highest.entry(part.id.clone()).or_default();
+                    *known = offset.max(*known);
+                }
+            }
+        }
+        highest
+    }
+
     /// Offsets to translate in order to place these groups at the target.
     pub(super) fn questions<'b>(
         &self,
