@@ -106,7 +106,9 @@ impl Life {
     /// Brokers keep offsets beyond the end of a queue that begins again. Groups that consume there would skip messages
     /// without Causeway too, so their administrator resets them.
     pub(super) async fn clear_old_offsets(&mut self, at: usize) {
-        let is_late = self.setup.has(Feature::LateResets);
+        // A delayed message can fill a queue before the next one is sent.
+        let has_delayed = self.ledger.messages.iter().any(|sent| sent.queue.is_none() && TOPICS.contains(&sent.topic));
+        let is_late = self.setup.has(Feature::LateResets) && !has_delayed;
         self.instances[at].has_old_offsets = is_late;
         self.reset_old_offsets(at, is_late).await;
     }
