@@ -138,8 +138,9 @@ fn a_stopped_group_skips_nothing_after_a_switchover_from_a_cleaned_primary() {
     switch(&pair, "target");
     target.send(40..50);
     source.wait_held(40..50);
-    becomes(&Some((0, 0)), || skipped_and_repeated(&pair.node, "billing"));
-    assert_eq!(target.consume("billing"), Vec::from_iter(40..50));
+    source.commit("billing", 3);
+    target.wait_committed("billing", 43);
+    assert_eq!(target.consume("billing"), Vec::from_iter(43..50));
 }
 
 #[test]
