@@ -117,13 +117,10 @@ pub(super) fn judge(
     judgement
 }
 
-/// Gives a group that has stayed at the standby the offset 0 in queues that it has begun at neither instance, if they
-/// had messages before the first copy. Once those have expired, its consumers would start at the end.
+/// Gives a group that has stayed at the standby the offset 0 in queues that it has not begun there. Once their first
+/// messages have expired, its consumers would start at the end.
 pub(super) fn place_at_start(look: &GroupLook) -> Option<Judgement> {
-    let is_unstarted = |at: &&TargetOffsets| {
-        at.found.is_none() && at.wanted > 0 && at.consumed.iter().map(|(_, next)| *next).max() == Some(0)
-    };
-    let unstarted = look.standings.iter().filter(is_unstarted);
+    let unstarted = look.standings.iter().filter(|at| at.found.is_none());
     let due = Vec::from_iter(unstarted.map(|at| (TargetOffsets { wanted: 0, ..at.clone() }, Some(0))));
     (look.is_present && !due.is_empty()).then(|| Judgement { due, ..Judgement::default() })
 }
