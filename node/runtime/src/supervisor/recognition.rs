@@ -176,6 +176,16 @@ impl Changes {
         missing.retain(|name| *name != from);
         self.renamed.insert(from, to.clone());
     }
+
+    /// Drops renames to a name that stays in use and has no marks, as after `accept-broker`. They would be refused, and
+    /// accepting the broker once more would change nothing.
+    fn keep_accepted(&mut self, instance: &Instance) {
+        let freed = BTreeSet::from_iter(self.renamed.keys().cloned());
+        let stays =
+            |name: &str| !freed.contains(name) && instance.brokers.get(name).is_some_and(|it| it.marks.is_empty());
+        let kept = self.renamed.extract_if(.., |_, to| stays(&*to.name));
+        self.emptied.extend(kept.map(|(_, to)| to.name));
+    }
 }
 
 impl BrokerCheck<'_> {
@@ -248,6 +258,7 @@ impl BrokerCheck<'_> {
             };
             changes.unconfirmed.insert(broker.name.to_string(), unconfirmed);
         }
+        changes.keep_accepted(self.instance);
         Ok(changes)
     }
 

@@ -197,6 +197,25 @@ async fn an_operator_decides_where_every_known_message_has_expired() {
 }
 
 #[tokio::test]
+async fn a_known_broker_with_the_store_of_a_lost_one_can_be_accepted() {
+    let (one, other) = (broker("broker-a", b"this one has other positions").await, broker("broker-b", b"").await);
+    other.store().others = vec![("broker-a".to_owned(), "stub".to_owned(), one.address())];
+    let cluster = cluster(&other, &["broker-a", "broker-b"]);
+    copied(&cluster, &one);
+    look(&cluster).await.unwrap();
+    other.store().others.clear();
+    other.store().broker = "broker-a".to_owned();
+    let refused = look(&cluster).await.unwrap_err();
+    assert!(refused.contains("accept-broker qingdao broker-a"), "{refused}");
+    let Instance { identity: instance, brokers, .. } = cluster.view().instances[&name("qingdao")].clone();
+    let change = |before, after| BrokerChange { name: "broker-a".to_owned(), before, after };
+    let brokers = vec![change(brokers.get("broker-a").cloned(), None), change(None, Some(KnownBroker::default()))];
+    cluster.change(|replica| replica.apply(Command::NoteBrokers { instance, brokers }));
+    assert!(look(&cluster).await.unwrap().is_empty());
+    assert_eq!(sources(&cluster), [pair("broker-a", "broker-a"), pair("broker-b", "broker-b")]);
+}
+
+#[tokio::test]
 async fn brokers_that_swap_their_names_keep_their_partitions() {
     let (one, other) = (broker("broker-a", b"").await, broker("broker-b", b"this one has other positions").await);
     let list = |broker: &str| one.store().others = vec![(broker.to_owned(), "stub".to_owned(), other.address())];
