@@ -321,6 +321,10 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         replica.start_streams();
         replica.add_partitions();
     }
+    fn lose(replica: &mut Replica) {
+        let streams = replica.state.streams.values().map(|stream| stream.id).collect();
+        replica.apply(Command::Recovery(RecoveryCommand::NoteLoss { instance: name("a"), streams }));
+    }
     // The instances that have written offsets after a comparison that found `held` of `end` messages in common.
     let kept_with = |version, (held, end), acts: fn(&mut Replica)| {
         let mut replica = Replica::new(version, &["ab"]);
@@ -353,9 +357,9 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
     });
     let before_a_loss = kept_at(CURRENT_VERSION, |replica| {
         refill(replica);
-        let streams = replica.state.streams.values().map(|stream| stream.id).collect();
-        replica.apply(Command::Recovery(RecoveryCommand::NoteLoss { instance: name("a"), streams }));
+        lose(replica);
     });
+    assert_eq!([kept_at(CURRENT_VERSION, lose), before_a_loss], ["b"; 2], "the standby is filled unasked");
     let before_a_failover = kept_at(CURRENT_VERSION, |replica| {
         refill(replica);
         assert_eq!(replica.begin("ab", Failover), None);
@@ -364,7 +368,7 @@ fn a_refill_keeps_the_offsets_that_the_link_wrote_at_an_intact_primary() {
         refill(replica);
         replica.state.reset_for_restore(0, Timestamp(0));
     });
-    assert_eq!([after_a_fault, before_a_loss, before_a_failover, before_a_restore], [""; 4]);
+    assert_eq!([after_a_fault, before_a_failover, before_a_restore], [""; 3]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Command for the offsets of consumer groups that links write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::State;
@@ -10,6 +10,7 @@ use crate::group_offset::{
 };
 use crate::ids::{NodeId, StreamId};
 use crate::link::{ComparedPartition, ComparedStream, Link};
+use crate::name::Name;
 use crate::outcome::{Limit, Outcome, Refusal};
 use crate::overlap::{Overlap, Span};
 use crate::partition::{Partition, PartitionId};
@@ -41,14 +42,29 @@ impl State {
         Ok(Outcome::Recorded { refused })
     }
 
-    /// The written offsets that outlast a refill: those at the primary, which stays as it is. Without them, a group
-    /// that is reset there meanwhile would look like one that has advanced at the standby.
-    pub(super) fn offsets_to_keep(&self, link: &Link) -> WrittenOffsets {
-        let mut kept =
-            if is_refilling(link) { link.extensions.written_before_refill.clone() } else { WrittenOffsets::default() };
+    /// True if a loss at the standby or a refill has caused the last reset of a link, and no move has followed.
+    #[must_use]
+    pub fn is_standby_reset(&self, link: &Link) -> bool {
+        let past = &link.extensions;
+        let emptied_at = self.instances.get(link.standby()).and_then(|standby| standby.extensions.emptied_at);
+        past.moved_at.max(past.lost_at) < past.reset_at && past.reset_at <= emptied_at
+    }
+
+    /// The written offsets that outlast the streams in which an instance is filled again: those at the primary, which
+    /// stays as it is. Without them, a group that is reset there meanwhile would look like one that has advanced at the
+    /// standby.
+    pub(super) fn offsets_to_keep(&self, link: &Link, filled: &Name, stale: &[&Stream]) -> WrittenOffsets {
+        let mut kept = WrittenOffsets::default();
+        if filled != link.standby() || !link.is_closed(filled) {
+            return kept;
+        }
+        if self.is_standby_reset(link) {
+            kept = link.extensions.written_before_refill.clone();
+        }
         // Offsets also go back with a loss, which the new partitions would not know of.
         let has_fault = |stream: &Stream| self.partitions_of(stream.id).any(|(_, part)| part.fault.is_some());
-        for stream in self.selected_streams_from(link, link.standby()).filter(|_| link.is_closed(link.standby())) {
+        let stale = BTreeSet::from_iter(stale.iter().map(|stream| stream.id));
+        for stream in self.selected_streams_from(link, filled).filter(|stream| stale.contains(&stream.id)) {
             if has_fault(stream) || self.opposite_of(stream).is_some_and(has_fault) {
                 continue;
             }
@@ -67,7 +83,8 @@ impl State {
     /// that may have begun again unnoticed, which would look like a reset of its groups.
     pub(super) fn restore_group_offsets(&mut self, stream: &Stream, compared: &[ComparedStream]) -> Option<()> {
         let (name, ids) = (&stream.link.as_ref()?.link, self.partition_ids(stream.id));
-        self.links.get(name).filter(|link| is_refilling(link) && !link.extensions.written_before_refill.is_empty())?;
+        let link = self.links.get(name).filter(|link| self.is_standby_reset(link));
+        link.filter(|link| !link.extensions.written_before_refill.is_empty())?;
         let opposite = compared.iter().filter(|other| other.stream != stream.id).flat_map(|other| &other.partitions);
         let overlaps =
             BTreeMap::from_iter(opposite.filter_map(|ComparedPartition { partition: id, overlap, .. }| {
@@ -117,12 +134,6 @@ fn fits(kept: &KeptOffsets, overlap: &Overlap) -> bool {
         found.map(|span| span.may_include(last)).max() == Some(false)
     };
     kept.groups.values().all(is_reached) && !kept.last_common.as_ref().is_some_and(is_replaced)
-}
-
-/// True if neither a loss nor a move has followed the refill that an operator asked for.
-pub(super) fn is_refilling(link: &Link) -> bool {
-    let past = &link.extensions;
-    link.is_refill_asked() && past.moved_at.max(past.lost_at) < past.refilled_at
 }
 
 /// Returns the number of offsets for which there is no room.

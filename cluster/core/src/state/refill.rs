@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::group_offset::is_refilling;
 use super::{Entry, State, later};
 use crate::checkpoint::Checkpoint;
 use crate::fault::Fault;
@@ -48,8 +47,7 @@ impl State {
 
     fn refill(&mut self, link: &Name, waits_for: impl Fn(&Name, &str) -> bool, entry: Entry) -> Result<(), Refusal> {
         let before = self.expect_refillable(link)?;
-        let (standby, written) =
-            (before.standby().clone(), entry.has_deadlines().then(|| self.offsets_to_keep(before)));
+        let standby = before.standby().clone();
         let uncopied = entry.has_deadlines().then(|| self.uncopied_offsets(before));
         let is_kept = |stream: &&Stream| {
             let answers = |at| {
@@ -67,7 +65,6 @@ impl State {
                 !brokers.is_empty()
             });
             link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
-            link.extensions.written_before_refill = written.unwrap_or_default();
             link.extensions.uncopied_before_refill = uncopied.unwrap_or_default();
         });
         Ok(())
@@ -196,6 +193,9 @@ impl State {
         let has_kept_delayed = entry.has_deadlines() && before.has_kept_delayed(at, &stale);
         for link in before.links.values().filter(|link| stale.iter().any(|stream| stream.is_of_link(&link.spec.name))) {
             let (own, mut link) = (stale.iter().filter(|stream| stream.is_of_link(&link.spec.name)), link.clone());
+            if entry.has_deadlines() {
+                link.extensions.written_before_refill = before.offsets_to_keep(&link, at, &stale);
+            }
             own.for_each(|stream| self.reset_stream(&mut link, stream));
             link.extensions.reset_at = Some(entry.at);
             // Groups that have stayed at a standby go on there. The sync notices those whose offsets are lost.
@@ -417,6 +417,12 @@ impl State {
         let compared = 0..end.or(spans.iter().map(|span| span.source.end).max().filter(|_| self.has_deadlines()))?;
         Some(Arc::new(Overlap { held: vec![compared.clone()], compared, spans, ..Overlap::default() }))
     }
+}
+
+/// True if neither a loss nor a move has followed the refill that an operator asked for.
+fn is_refilling(link: &Link) -> bool {
+    let past = &link.extensions;
+    link.is_refill_asked() && past.moved_at.max(past.lost_at) < past.refilled_at
 }
 
 /// True while a link holds offsets of the streams before a refill, which its comparison needs.

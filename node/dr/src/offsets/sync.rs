@@ -108,13 +108,13 @@ struct SyncState {
 type Due<'a> = Vec<(&'a GroupTopic, Judgement, Option<String>)>;
 
 impl SyncState {
-    /// Forgets what a reset of the link has outdated. A refill leaves the primary as it is, and the noted offsets
-    /// show that a group was set back there meanwhile. Where a committed record is kept, the comparison decides if that
-    /// still holds.
-    fn follow_reset(&mut self, link: &Link, (source, target): CopyDirection<'_>) {
+    /// Forgets what a reset of the link has outdated. Filling the standby leaves the primary as it is, and the noted
+    /// offsets show that a group was set back there meanwhile. Where a committed record is kept, the comparison decides
+    /// if that still holds.
+    fn follow_reset(&mut self, view: &State, link: &Link, (source, target): CopyDirection<'_>) {
         if self.reset_at != link.extensions.reset_at {
             let old = std::mem::replace(self, Self { reset_at: link.extensions.reset_at, ..Self::default() });
-            if link.is_closed(source) && link.is_refill_asked() {
+            if link.is_closed(source) && view.is_standby_reset(link) {
                 self.noted = old.noted;
                 self.noted.retain(|(_, TopicQueue { topic, queue }), _| {
                     let topic = Endpoint { instance: target.clone(), topic: topic.clone() };
@@ -182,7 +182,7 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
     let Some(link) = view.link_by_id(id).filter(|link| keeps_groups(link)) else { return memories };
     let visits = link.copy_directions().into_iter().map(|way| {
         let mut memory = memories.remove(way.0).unwrap_or_default();
-        memory.follow_reset(link, way);
+        memory.follow_reset(&view, link, way);
         let visitor = Visitor { keeping, view: &view, link, way };
         async move {
             let before = std::mem::take(&mut memory.remarks).failures;
