@@ -27,6 +27,8 @@ pub struct Expected<'a> {
     pub end: i64,
     /// Offset after the last copy, if it is the target.
     copied_to: i64,
+    /// End of the compared messages, if it is a source at a standby. New copies must not take their offsets.
+    compared_to: i64,
     /// Fingerprint of the message before `end`.
     fingerprint: Option<u64>,
     /// True if the committed state already shows a loss.
@@ -37,12 +39,13 @@ pub struct Expected<'a> {
 
 /// The queues of a stream at one of its instances.
 pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl Iterator<Item = Expected<'a>> {
-    let may_be_removed =
-        stream.spec.target.instance == *at && view.link_of_stream(stream).is_some_and(|link| !link.may_fill(at));
+    let (link, is_target) = (view.link_of_stream(stream), stream.spec.target.instance == *at);
+    let may_be_removed = is_target && link.is_some_and(|link| !link.may_fill(at));
+    let reads_standby = !is_target && link.is_some_and(|link| link.is_closed(at));
     open_partitions(view, stream).filter_map(move |(id, partition)| {
         let (checkpoint, is_lost) = (partition.checkpoint.as_ref(), shows_loss(view, stream, partition, at));
         // A comparison needs all queues, also empty ones. And no partition can begin without its target queue.
-        let is_needed = stream.spec.target.instance == *at && (stream.keeps_delayed() || !may_be_removed);
+        let is_needed = is_target && (stream.keeps_delayed() || !may_be_removed);
         if checkpoint.is_none() && stream.comparing_since().is_none() && !is_needed {
             return None;
         }
@@ -59,14 +62,16 @@ pub fn expected<'a>(view: &'a State, stream: &'a Stream, at: &'a Name) -> impl I
         };
         let copied_to = checkpoint
             .and_then(|done| done.last_copy)
-            .filter(|_| stream.spec.target.instance == *at)
+            .filter(|_| is_target)
             .map_or(0, |copy| copy.target_offset.saturating_add(1));
         // A stopped partition does not miss its copies.
         let end = if partition.fault.is_some() { end.max(copied_to) } else { end };
         // Nor does a restarted one, until it has made a new copy.
         let is_restarted = is_needed && copied_to == 0 && partition.is_restarted();
         let end = checkpoint.filter(|_| is_restarted).map_or(end, |done| end.max(done.target_next));
-        Some(Expected { stream: stream.id, topic, queue, end, copied_to, fingerprint, is_lost, may_be_removed })
+        let compared_to = partition.overlap().filter(|_| reads_standby).map_or(0, |overlap| overlap.compared.end);
+        let stream = stream.id;
+        Some(Expected { stream, topic, queue, end, copied_to, compared_to, fingerprint, is_lost, may_be_removed })
     })
 }
 
@@ -125,7 +130,7 @@ impl Expected<'_> {
             None => self.end > 0 && self.end == self.copied_to && record.property(PROPERTY).is_none(),
         };
         let found = read.records.first().filter(|record| record.queue_offset == last);
-        Ok(self.is_lost || read.bounds.maximum < self.end || found.is_some_and(is_other))
+        Ok(self.is_lost || read.bounds.maximum < self.end.max(self.compared_to) || found.is_some_and(is_other))
     }
 }
 
