@@ -43,7 +43,7 @@ pub(super) struct Consumer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Arrival {
     Planned,
-    /// The plan said that skipped messages are not known.
+    /// The plan could not count skipped messages, or `link groups` said why the group has no known offsets there.
     Blind,
 }
 
@@ -319,6 +319,7 @@ impl Life {
         }
         let was_running = self.set_running(group, false);
         self.pass(2).await?;
+        let mut arrival = Arrival::Planned;
         for link in self.links.clone().of_topic(topics_of(group)[0]) {
             let list = self.api.get(&format!("links/{}/groups", link.name)).await;
             let shown = items(&list["items"]).iter().find(|item| item["name"] == group);
@@ -326,8 +327,11 @@ impl Life {
             if is_due(self) && shown.is_none_or(|shown| !shown["why"].is_null()) {
                 self.consume(group, usize::MAX).await;
             }
+            if shown.is_some_and(|shown| !shown["why"].is_null() && shown["repeated_messages"].is_null()) {
+                arrival = Arrival::Blind;
+            }
         }
-        self.arrive(group, Arrival::Planned).await;
+        self.arrive(group, arrival).await;
         self.set_running(group, was_running);
         Ok(true)
     }
