@@ -19,6 +19,7 @@
 //! the next comparisons.
 
 mod deliveries;
+mod homes;
 mod past_end;
 mod plan;
 mod sources;
@@ -261,6 +262,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         memory.compared.due.add(at_standby.iter().map(|place| place.group.clone()));
         self.settle(new.clone(), false).await?;
         self.settle(self.deleted_at_standby(&ends, &comparison).await, true).await?;
+        self.settle(self.lost_at_primary(&ends, &comparison).await, true).await?;
         let mut due: BTreeMap<&str, Due<'_>> = BTreeMap::new();
         for (place, look) in looks {
             let why = match link.homes.get(place).or_else(|| new.get(place)) {

@@ -1,13 +1,11 @@
 //! Computes how far a group can move at the target, or why it stays.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Fault;
-use causeway_core::link::GroupTopic;
-use causeway_core::name::Name;
-use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_replication::recover::offset_map::{Advance, OffsetMap, Reach, has_passed_restart};
@@ -19,7 +17,7 @@ use causeway_runtime::proposer::Proposer;
 use futures::{StreamExt as _, TryFutureExt as _};
 
 use super::{CONCURRENCY, SyncState, Visitor, deliveries};
-use crate::offsets::groups::{Comparison, Ends, TargetOffsets, TopicQueue, restarted_at};
+use crate::offsets::groups::{Ends, TargetOffsets, TopicQueue, restarted_at};
 use crate::offsets::idle_groups::End;
 use crate::offsets::leftovers::NOTICED_WITHIN;
 use crate::offsets::policy::Judgement;
@@ -123,34 +121,6 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
         }
         plan
-    }
-
-    /// Groups that stayed at the standby in a move, and were deleted there or lost their offsets. They belong to the
-    /// primary from now on.
-    pub(super) async fn deleted_at_standby(&self, ends: &Ends, comparison: &Comparison) -> BTreeMap<GroupTopic, Name> {
-        let (link, (source, target)) = (self.link, self.way);
-        let has_stayed = |place: &&GroupTopic| link.homes.get(*place) == Some(link.standby());
-        let mut deleted = Vec::new();
-        if link.is_closed(source) {
-            for group in &comparison.deleted {
-                let first = GroupTopic { group: group.clone(), topic: String::new() };
-                let places = link.homes.range(first..).map(|(place, _)| place);
-                deleted.extend(places.take_while(|place| place.group == *group).filter(has_stayed));
-            }
-        } else if link.is_closed(target) && link.copies_both_ways() && comparison.missing.is_empty() {
-            // A new queue has no offset either. One that has lost them is filled again.
-            let is_refilled = |(id, next): &(PartitionId, i64)| {
-                *next > 0 && self.view.partitions.get(id).is_some_and(|partition| partition.overlap().is_some())
-            };
-            let absent = comparison.groups.iter().filter(|(_, look)| {
-                let mut unplaced = look.standings.iter().filter(|at| at.found.is_none() && !at.consumed.is_empty());
-                unplaced.any(|at| !look.is_present || at.wanted > 0 && at.consumed.iter().any(is_refilled))
-            });
-            for place in absent.map(|(place, _)| place).filter(has_stayed).take(CONCURRENCY) {
-                deleted.extend((ends.is_consumed_at_target(&place.group).await == Ok(false)).then_some(place));
-            }
-        }
-        deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
     }
 
     /// For a group that is ahead at the standby. The copies that showed this may have expired, and `follow-group`
