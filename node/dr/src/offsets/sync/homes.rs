@@ -39,13 +39,15 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         deleted.into_iter().map(|place| (place.clone(), link.primary.clone())).collect()
     }
 
-    /// Groups without offsets in a topic of the primary that has got their consumed messages back from the standby.
+    /// Groups without offsets in a topic of the primary to which a refill has brought their consumed messages back.
     /// They would repeat these, or start at the end once these have expired. The offsets of the standby count until
     /// consumers commit at the primary.
     pub(super) async fn lost_at_primary(&self, ends: &Ends, comparison: &Comparison) -> BTreeMap<GroupTopic, Name> {
         let (link, (source, target)) = (self.link, self.way);
         let mut homes = BTreeMap::new();
-        if !link.is_closed(source) || !comparison.missing.is_empty() {
+        // After a failover all groups are at the primary, and the offsets at the standby may be those of an old topic.
+        let has_failed_over = link.undecided || link.extensions.lost_at > link.extensions.refilled_at;
+        if !link.is_closed(source) || !link.is_refill_asked() || has_failed_over || !comparison.missing.is_empty() {
             return homes;
         }
         let has_filled = |(id, next): &(PartitionId, i64)| {
