@@ -243,7 +243,10 @@ impl Part<'_> {
             StartPosition::Timestamp(time) => Some(time),
             _ => None,
         };
-        let dropped = link.extensions.dropped_at.get(from).copied().filter(|_| link.is_closed(from));
+        // A drop that has left the decision open has not seen all messages, so they are listed again.
+        let is_complete = |at: &Timestamp| !link.undecided || Some(*at) < link.extensions.lost_at;
+        let dropped =
+            link.extensions.dropped_at.get(from).copied().filter(|at| link.is_closed(from) && is_complete(at));
         if let Some(time) = start.max(dropped.map(by_broker)) {
             let first = scan.queue.offset_at(time).await?;
             scan.held.insert(scan.offsets.start..first.min(scan.offsets.end));

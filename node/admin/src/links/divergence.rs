@@ -65,7 +65,7 @@ async fn decide(app: &AppState, who: &Identity, request: &HttpRequest, name: &st
 
 /// The user's view after a short wait for the comparison of the link's topics.
 async fn settled_view(context: &AdminContext, who: &Identity, name: &str) -> Result<Arc<State>, Error> {
-    wait_for_comparison(&context.dr(), find(&who.view(context.cluster.view()), name)?).await;
+    wait_for_comparison(&context.dr(), find(&who.view(context.cluster.view()), name)?).await?;
     Ok(who.view(context.cluster.view()))
 }
 

@@ -27,9 +27,17 @@ pub(crate) async fn lost(
     link: &Link,
     at: &Name,
 ) -> Result<Vec<String>, RequestError> {
-    let losses = find(instances, sample(view, link, at), at).await?;
+    let losses = find(instances, sample(view, link, at).map(Expected::with_copies).collect(), at).await?;
     let is_certain = losses.is_of_store || losses.is_partial || at == link.standby();
     Ok(BTreeSet::from_iter(losses.streams.into_values()).into_iter().filter(|_| is_certain).collect())
+}
+
+/// True if the standby is seen to have a loss for which a running link fills it again.
+pub(crate) async fn awaits_refill(instances: &Arc<ClientPool>, view: &State, link: &Link) -> bool {
+    let at = link.standby();
+    let is_checked = view.links_cooperate() && link.may_fill(at);
+    let is_acted_on = |lost: Losses| lost.is_of_store || lost.is_partial;
+    is_checked && find(instances, sample(view, link, at).collect(), at).await.is_ok_and(is_acted_on)
 }
 
 /// Topics that one broker lacks, or that have lost messages there. The other brokers may be away.
@@ -39,12 +47,11 @@ pub(crate) async fn lost_at_broker(
     link: &Link,
     (at, broker): (&Name, &str),
 ) -> Result<BTreeSet<String>, RequestError> {
-    let mut queues = sample(view, link, at);
-    queues.retain(|expected| expected.queue.broker == broker);
-    Ok(find(instances, queues, at).await?.streams.into_values().collect())
+    let queues = sample(view, link, at).filter(|expected| expected.queue.broker == broker).map(Expected::with_copies);
+    Ok(find(instances, queues.collect(), at).await?.streams.into_values().collect())
 }
 
-fn sample<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> Vec<Expected<'a>> {
+fn sample<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> impl Iterator<Item = Expected<'a>> {
     let mut streams = Vec::from_iter(link.ends().into_iter().flat_map(|from| view.selected_streams_from(link, from)));
     streams.sort_by_cached_key(|stream| {
         let weights = open_partitions(view, stream).map(|(_, partition)| {
@@ -53,7 +60,7 @@ fn sample<'a>(view: &'a State, link: &'a Link, at: &'a Name) -> Vec<Expected<'a>
         });
         Reverse(weights.max())
     });
-    streams.into_iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at)).map(Expected::with_copies).collect()
+    streams.into_iter().take(SAMPLE).flat_map(|stream| expected(view, stream, at))
 }
 
 async fn find(instances: &Arc<ClientPool>, queues: Vec<Expected<'_>>, at: &Name) -> Result<Losses, RequestError> {

@@ -25,9 +25,9 @@ use futures::StreamExt as _;
 use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
-use crate::links::client_and_masters;
 use crate::links::liveness::answering_brokers;
 use crate::links::scope::topics_at;
+use crate::links::{client_and_masters, content};
 use crate::text::counted;
 use crate::topics::primary;
 
@@ -54,29 +54,44 @@ pub struct Stranded {
 }
 
 /// A standby that returns without its last messages is compared just when operators and their scripts ask about it.
-pub async fn wait_for_comparison(context: &Context, link: &Link) {
-    let is_comparing = || {
+///
+/// # Errors
+/// [`RequestError`] if the link has yet to notice such a loss. A list would lack messages that a decision then skips.
+pub async fn wait_for_comparison(context: &Context, link: &Link) -> Result<(), RequestError> {
+    let (view, standby) = (context.cluster.view(), link.standby());
+    let Some(before) = view.link_by_id(link.id).filter(|link| link.undecided) else { return Ok(()) };
+    let has_lost = !view.is_comparing(before) && content::awaits_refill(&context.instances, &view, before).await;
+    if has_lost && before.desired == DesiredState::Paused {
+        return Err(RequestError::new(ErrorCode::Busy, format!("link {} is paused: resume it first", link.spec.name)));
+    }
+    let is_unnoticed = |link: &Link| has_lost && link.extensions.reset_at == before.extensions.reset_at;
+    let is_waiting = || {
         let view = context.cluster.view();
-        view.link_by_id(link.id)
-            .is_some_and(|link| link.undecided && link.desired == DesiredState::Running && view.is_comparing(link))
+        let open = view.link_by_id(link.id).filter(|link| link.undecided && link.desired == DesiredState::Running);
+        open.is_some_and(|link| is_unnoticed(link) || view.is_comparing(link))
     };
-    if is_comparing() && answering_brokers(&context.instances, &context.cluster.view(), link.standby()).await.is_ok() {
+    if is_waiting() && answering_brokers(&context.instances, &view, standby).await.is_ok() {
         let compared = async {
-            while is_comparing() {
+            while is_waiting() {
                 sleep(COMPARISON_POLL).await;
             }
         };
         // `expect_compared` refuses a comparison that goes on.
         let _timed_out = timeout(COMPARISON_TIMEOUT, compared).await;
     }
+    if context.cluster.view().link_by_id(link.id).is_some_and(is_unnoticed) { Err(not_compared(link)) } else { Ok(()) }
 }
 
 /// Fails while the checkpoints do not tell which messages are stranded.
 pub fn expect_compared(view: &State, link: &Link) -> Result<(), RequestError> {
+    if view.is_comparing(link) { Err(not_compared(link)) } else { Ok(()) }
+}
+
+fn not_compared(link: &Link) -> RequestError {
     let standby = link.standby();
     let why =
         format!("what only {standby} has is not known until it answers and its topics are compared: ask again then");
-    if view.is_comparing(link) { Err(RequestError::new(ErrorCode::Busy, why)) } else { Ok(()) }
+    RequestError::new(ErrorCode::Busy, why)
 }
 
 /// Transactions that the standby has not decided yet; none if a broker does not tell.
