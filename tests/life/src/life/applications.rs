@@ -117,16 +117,20 @@ impl Life {
         // A known gap: a link that has just changed instances has no record of the offsets before the reset.
         let is_noticed =
             is_noticed && !(self.consumers[group].is_new_here && self.links.of_topic(topics_of(group)[0]).count() > 1);
+        // If a group moves before its last offsets have arrived, a reset can change nothing at the brokers.
+        let (mut held, mut has_trace) = (Ids::new(), is_to_end || !self.consumers[group].is_new_here);
         for queue in self.queues(home, topics_of(group)).await {
             let (records, end) = self.admin.read(&queue, 0, usize::MAX).await;
             let start = records.first().filter(|_| !is_to_end).map_or(end, |first| first.queue_offset);
+            has_trace = has_trace || self.admin.committed(&queue, group).await != Some(start);
             self.admin.commit(&queue, group, start).await;
-            let (account, held) = (self.account(group), Ids::from_iter(records.iter().filter_map(id_of)));
-            if is_to_end {
-                account.excused.extend(held)
-            } else if is_noticed {
-                account.again.extend(&held & &account.consumed)
-            }
+            held.extend(records.iter().filter_map(id_of));
+        }
+        let account = self.account(group);
+        if is_to_end {
+            account.excused.extend(held);
+        } else if is_noticed && has_trace {
+            account.again.extend(&held & &account.consumed);
         }
         true
     }
