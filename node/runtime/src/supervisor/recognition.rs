@@ -183,7 +183,7 @@ impl Changes {
         let freed = BTreeSet::from_iter(self.renamed.keys().cloned());
         let stays =
             |name: &str| !freed.contains(name) && instance.brokers.get(name).is_some_and(|it| it.marks.is_empty());
-        let kept = self.renamed.extract_if(.., |_, to| stays(&*to.name));
+        let kept = self.renamed.extract_if(.., |_, to| stays(&to.name));
         self.emptied.extend(kept.map(|(_, to)| to.name));
     }
 }
