@@ -16,6 +16,7 @@ pub mod brokers;
 pub mod browser;
 pub mod certificates;
 pub mod checker;
+pub mod cloud;
 pub mod collector;
 pub mod estate;
 pub mod events;

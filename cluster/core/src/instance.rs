@@ -2,6 +2,7 @@
 
 mod broker;
 mod credentials;
+mod hosted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::broker::{KnownBroker, MAXIMUM_BROKERS, MAXIMUM_STORE_MARKS, StoreMark};
 pub use self::credentials::{CredentialProvider, CredentialSource};
+pub use self::hosted::{Alibaba, AlibabaVersion, Hosted};
 use crate::extension::extensions;
 use crate::ids::{InstanceIdentity, Timestamp};
 use crate::name::Name;
@@ -113,6 +115,12 @@ impl InstanceSpec {
         (is_word(account) && is_word(id)).then_some(host)
     }
 
+    /// The names of a hosted instance, unless the API of its vendor lists and creates topics and groups.
+    #[must_use]
+    pub fn named_only(&self) -> Option<&Hosted> {
+        self.extensions.hosted.as_ref().filter(|_| self.extensions.alibaba.is_none())
+    }
+
     /// An instance with direct plain-text connections and without credentials.
     #[must_use]
     pub fn new(name: Name, region: Name, name_servers: Vec<String>) -> Self {
@@ -136,7 +144,12 @@ pub struct Instance {
 }
 
 extensions! {
-    InstanceSpecExtensions {}
+    InstanceSpecExtensions {
+        /// Set if Causeway has only the rights of a customer there.
+        801 => hosted: Option<Hosted>,
+        /// Set if Alibaba Cloud's API administers a hosted instance.
+        802 => alibaba: Option<Alibaba>,
+    }
     InstanceExtensions {
         /// Time at which it was last found to have lost messages.
         701 => emptied_at: Option<Timestamp>,

@@ -6,6 +6,7 @@ mod site;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use causeway_api::hosted::{AlibabaSettings, HostedSettings};
 use causeway_api::instance::TlsSettings;
 use causeway_api::link::CreateLink;
 use causeway_api::network::PutNetwork;
@@ -344,6 +345,8 @@ fn of_instance(spec: &InstanceSpec) -> Value {
         "name_servers": spec.name_servers,
         "protocol": spec.protocol,
         "administration": spec.administration,
+        "hosted": spec.extensions.hosted.as_ref().map(HostedSettings::from),
+        "alibaba": spec.extensions.alibaba.as_ref().map(AlibabaSettings::from),
         "access_key": parts.map(|parts| where_found(&parts.access_key)),
         "secret": parts.map(|parts| where_found(&parts.secret)),
         "security_token": parts.and_then(|parts| parts.security_token.as_ref()).map(where_found),

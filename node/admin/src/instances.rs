@@ -1,9 +1,12 @@
 //! `/v1/instances`: registers, shows, changes, tests and deletes instances.
 
 pub(crate) mod address_probe;
+mod alibaba;
 pub mod broker_probe;
 mod brokers;
+mod capabilities;
 pub(crate) mod clusters;
+pub(crate) mod hosted;
 pub mod networks;
 pub mod probe;
 pub(crate) mod releases;
@@ -13,6 +16,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
 use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
+use causeway_api::hosted::{AlibabaSettings, HostedSettings};
 use causeway_api::instance::{CreateInstance, InstanceView, RocketmqSettings, TestQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
@@ -21,7 +25,7 @@ use causeway_core::instance::{Instance, InstanceSpec, Protocol};
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
-use causeway_replication::clock;
+use causeway_replication::{clock, namespace};
 use causeway_runtime::secrets::SecretStore;
 
 use crate::http::answer::{Answer, Error, RequestFault, check_version, json, required_version, versioned};
@@ -49,22 +53,24 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let query: ListQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    Ok(json(&paging::page_of(view.instances.iter(), &query, |instance| shown(&site, &view, instance))?))
+    Ok(json(&paging::page_of(view.instances.iter(), &query, |instance| shown(&site, &who, &view, instance))?))
 }
 
 async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
     let view = who.view(site.context.cluster.view());
     let instance = find(&view, &path)?;
-    Ok(versioned(StatusCode::OK, instance.version, &shown(&site, &view, instance)))
+    Ok(versioned(StatusCode::OK, instance.version, &shown(&site, &who, &view, instance)))
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
     let query: ChangeQuery = read_query(&request)?;
     let body: CreateInstance = read_json(&request, payload).await?;
-    let Instance { spec, identity, .. } = planned(&site.context.cluster.view(), &site.context.secrets, &body)?;
+    let Instance { mut spec, identity, .. } = planned(&site.context.cluster.view(), &site.context.secrets, &body)?;
+    let found = alibaba::complete(&site, &mut spec, None, query.dry_run).await?;
     expect_usable(&site, &spec).await?;
     if query.dry_run {
         let mut effects = vec![format!("instance {} would be registered in region {}", spec.name, spec.region)];
+        effects.extend(found);
         let view = site.context.cluster.view();
         let shares = |other: &&Instance| {
             let mut servers = other.spec.name_servers.iter();
@@ -120,8 +126,14 @@ async fn change(
         // A client that does not know of clusters must not remove the name.
         body.rocketmq.cluster.clone_from(&instance.spec.cluster);
     }
+    if body.rocketmq.alibaba.is_none() && body.rocketmq.hosted != Some(HostedSettings::default()) {
+        body.rocketmq.alibaba = instance.spec.extensions.alibaba.as_ref().map(AlibabaSettings::from);
+    }
+    if body.rocketmq.hosted.is_none() {
+        body.rocketmq.hosted = instance.spec.extensions.hosted.as_ref().map(HostedSettings::from);
+    }
     let registered = instance.spec.credentials.as_ref();
-    let (spec, identity) =
+    let (mut spec, identity) =
         validate::instance(&body, registered, &site.context.secrets, view.sealing_key).map_err(Error::Invalid)?;
     if spec.name != instance.spec.name {
         return Err(Error::field(ErrorCode::InvalidRequest, "name", "an instance keeps its name"));
@@ -134,14 +146,16 @@ async fn change(
         return Err(Error::field(ErrorCode::InvalidRequest, "rocketmq.protocol", message));
     }
     expect_network(&view, &spec)?;
+    hosted::expect_links_kept(&view, &spec)?;
     check_version(&request, instance.version)?;
     let expected = required_version(&request)?;
+    let found = alibaba::complete(&site, &mut spec, Some(&instance.spec), query.dry_run).await?;
     let place = |spec: &InstanceSpec| (spec.cluster.clone(), spec.name_servers.clone());
     if place(&spec) != place(&instance.spec) {
         expect_usable(&site, &spec).await?;
     }
     if query.dry_run {
-        let effects = vec![format!("instance {} would be changed; its streams reconnect", spec.name)];
+        let effects = [vec![format!("instance {} would be changed; its streams reconnect", spec.name)], found].concat();
         return Ok(json(&ChangePlan { dry_run: true, effects }));
     }
     put(&site, &who, spec, instance.identity, Some(expected), StatusCode::OK).await
@@ -170,7 +184,7 @@ async fn put(
     tracing::info!(instance = %name, new = expected.is_none(), "an instance was registered or changed");
     let view = site.context.cluster.view();
     let instance = find(&view, name.as_str())?;
-    Ok(versioned(status, instance.version, &shown(site, &view, instance)))
+    Ok(versioned(status, instance.version, &shown(site, who, &view, instance)))
 }
 
 async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
@@ -215,9 +229,12 @@ async fn test(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
     let view = site.context.cluster.view();
     let spec = clusters::with_cluster(find(&view, &path)?);
     who.expect_topics(&view, query.topic.iter().map(|topic| (spec.name.as_str(), topic.as_str())))?;
+    if query.round_trip && query.topic.is_none() {
+        return Err(Error::field(ErrorCode::InvalidRequest, "topic", "name the topic in which messages may be stored"));
+    }
     let _permit = site.probe_permit()?;
     let is_included = |topic: &str| who.includes_topic(&spec, topic);
-    Ok(json(&probe::test_within(&site.context.instances, &spec, query.topic.as_deref(), &is_included).await))
+    Ok(json(&probe::test_within(&site.context.instances, &spec, &query, &is_included).await))
 }
 
 /// Probes an address that does not have to be registered.
@@ -248,9 +265,16 @@ pub(crate) fn find<'a>(view: &'a State, name: &str) -> Result<&'a Instance, Erro
     view.instances.get(&name).ok_or(Error::Refused(Refusal::NoSuchInstance(name)))
 }
 
-fn shown(site: &AppState, view: &State, instance: &Instance) -> InstanceView {
-    let name = &instance.spec.name;
-    InstanceView::new(instance, users(view, name), site.context.instances.credentials.state(name).map(Into::into))
+fn shown(site: &AppState, who: &Identity, view: &State, instance: &Instance) -> InstanceView {
+    let (spec, name) = (&instance.spec, &instance.spec.name);
+    let credentials = site.context.instances.credentials.state(name).map(Into::into);
+    let mut shown = InstanceView::new(instance, users(view, name), credentials);
+    let is_included = |topic: &String| who.includes_topic(spec, &namespace::within(spec, topic));
+    if let Some(hosted) = shown.rocketmq.hosted.as_mut().filter(|hosted| !hosted.topics.iter().all(is_included)) {
+        hosted.topics.retain(is_included);
+        hosted.groups.clear();
+    }
+    shown
 }
 
 fn users(view: &State, instance: &Name) -> Vec<Name> {

@@ -42,7 +42,7 @@ use crate::http::answer::{Answer, Error, check_version, json, required_version, 
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
-use crate::instances::releases;
+use crate::instances::{hosted, releases};
 use crate::links::topic_rights::with_origin;
 use crate::state::{AdminContext, AppState};
 use crate::streams::held_copies;
@@ -106,6 +106,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     if whole.links.contains_key(&spec.name) {
         return Err(Error::Refused(Refusal::LinkExists(spec.name)));
     }
+    hosted::expect_listing(&site.context.instances, &spec).await?;
     expect_size(&site, &whole, &spec).await?;
     recovery::expect_shape(&site, &spec).await?;
     if query.dry_run {
@@ -239,6 +240,7 @@ async fn plan(context: &AdminContext, who: &Identity, view: &State, spec: &LinkS
     // Users who are limited to topics must not learn of other groups.
     let groups = if who.is_limited_to_topics() { Selection::default() } else { spec.groups.clone() };
     let link = Link { spec: LinkSpec { groups, ..link.spec }, ..link };
+    plan.warnings.extend(hosted::creations(&context.instances, &link, &plan.would_follow).await);
     plan.warnings.extend(rights::warnings(context, view, &link, &ends).await);
     Ok(plan)
 }

@@ -41,6 +41,7 @@ use crate::http::identity::Identity;
 use crate::http::permission::expect_whole;
 use crate::http::scope::ends;
 use crate::http::{paging, routing};
+use crate::instances::hosted;
 use crate::state::AppState;
 use crate::streams::change::differences;
 use crate::validate;
@@ -83,6 +84,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     let spec = validate::new_stream(&body, &whole, clock::now()).map_err(Error::Invalid);
     let spec = spec.map_err(|error| who.reported(error))?;
     expect_ways(&who, &StreamNetworks::default(), &spec)?;
+    hosted::expect_own_groups(&site.context.instances, &spec).await?;
     if query.dry_run {
         let _permit = site.probe_permit()?;
         return Ok(json(&copy_plan::plan(&site.context, &spec).await?));

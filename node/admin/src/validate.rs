@@ -3,6 +3,7 @@
 //! Pure functions, except for sealing secrets, which is done last and only for valid requests.
 
 mod guarantee;
+mod hosted;
 mod link;
 mod network;
 mod stream;
@@ -11,7 +12,8 @@ use causeway_api::instance::{CreateInstance, RocketmqSettings, SecretInput};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{InstanceIdentity, SealingKeyId};
 use causeway_core::instance::{
-    CredentialProvider, CredentialReferences, CredentialSource, InstanceSpec, Protocol, SecretReference,
+    CredentialProvider, CredentialReferences, CredentialSource, InstanceSpec, InstanceSpecExtensions, Protocol,
+    SecretReference,
 };
 use causeway_core::name::Name;
 use causeway_rocketmq::address::read_addresses;
@@ -67,7 +69,7 @@ pub fn instance(
         text.parse().map_err(|invalid| faults.add(ErrorCode::InvalidRequest, "identity", invalid)).ok()
     });
     let settings = &request.rocketmq;
-    if settings.name_servers.is_empty() {
+    if settings.name_servers.is_empty() && settings.alibaba.is_none() {
         let message = "name at least one name server, as \"10.0.0.5:9876\"";
         faults.add(ErrorCode::InvalidRequest, "rocketmq.name_servers", message);
     }
@@ -87,6 +89,7 @@ pub fn instance(
         let message = "proxies serve one RocketMQ cluster: leave it out";
         faults.add(ErrorCode::InvalidRequest, "rocketmq.cluster", message);
     }
+    let (hosted, alibaba) = (hosted::instance(&mut faults, settings), hosted::alibaba(&mut faults, request));
     let credentials = credentials(&mut faults, settings, registered, secrets, committed);
     tls(&mut faults, settings);
     let network = settings.network.as_ref().and_then(|name| faults.name("rocketmq.network", name));
@@ -100,7 +103,7 @@ pub fn instance(
         tls: settings.tls.clone().map(Into::into),
         network,
         cluster,
-        extensions: Default::default(),
+        extensions: InstanceSpecExtensions { hosted, alibaba },
     });
     faults.end(spec.map(|spec| (spec, identity)))
 }

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::change::is_default;
 use crate::error::ErrorBody;
+use crate::hosted::{self, AlibabaSettings, Capability, HostedSettings};
 use crate::instance_kind::InstanceKind;
 use crate::typed::{removable_text, texts};
 
@@ -125,13 +126,31 @@ pub struct CreateInstance {
     pub rocketmq: RocketmqSettings,
 }
 
+impl RocketmqSettings {
+    /// Fills in what a node has found out about the same instance of Alibaba Cloud, as far as it is left out.
+    pub fn keep_found(&mut self, registered: &Self) {
+        let both = self.alibaba.as_mut().zip(registered.alibaba.as_ref());
+        let Some((wanted, known)) = both.filter(|(wanted, known)| wanted.instance_id == known.instance_id) else {
+            return;
+        };
+        wanted.endpoint = wanted.endpoint.take().or_else(|| known.endpoint.clone());
+        if self.name_servers.is_empty() {
+            self.name_servers.clone_from(&registered.name_servers);
+        }
+        let hosted = self.hosted.get_or_insert_default();
+        if let Some(known) = registered.hosted.as_ref().filter(|_| hosted.own_group.is_empty()) {
+            hosted.own_group.clone_from(&known.own_group);
+        }
+    }
+}
+
 /// Connection settings of a RocketMQ cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RocketmqSettings {
-    /// Name servers, or the remoting ports of proxies, as `host:port`; at least one.
-    #[serde(deserialize_with = "texts")]
+    /// Name servers, or the remoting ports of proxies, as `host:port`; at least one, except with `alibaba`.
+    #[serde(default, deserialize_with = "texts")]
     pub name_servers: Vec<String>,
     /// Their protocol: `remoting`, or `grpc` where they are gRPC ports of proxies. Streams from and to the latter
     /// copy each message at least once, which has to be accepted (`run.guarantee`).
@@ -145,6 +164,14 @@ pub struct RocketmqSettings {
     /// `null` removes it.
     #[serde(default, deserialize_with = "removable_text", skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
+    /// For an instance that serves only producers and consumers, as in a cloud. A change that leaves it out keeps it,
+    /// and `null` removes it.
+    #[serde(default, deserialize_with = "hosted::removable", skip_serializing_if = "Option::is_none")]
+    pub hosted: Option<HostedSettings>,
+    /// For an instance of Alibaba Cloud, with the AccessKey of the cloud's account as credentials. A change that leaves
+    /// it out keeps it, unless it removes `hosted`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alibaba: Option<AlibabaSettings>,
     /// Access key (ACL 1.0) or user name (ACL 2.0); together with `secret`, or neither.
     #[serde(default, deserialize_with = "secret_input", skip_serializing_if = "Option::is_none")]
     pub access_key: Option<SecretInput>,
@@ -249,6 +276,12 @@ pub struct RocketmqView {
     pub administration: Vec<String>,
     /// The name of the RocketMQ cluster, where it was given.
     pub cluster: Option<String>,
+    /// Set for an instance that serves only producers and consumers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosted: Option<HostedSettings>,
+    /// Set for an instance that Alibaba Cloud's API administers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alibaba: Option<AlibabaSettings>,
     /// Location of the access key.
     pub access_key: Option<String>,
     /// Location of the secret.
@@ -271,6 +304,8 @@ impl RocketmqView {
             protocol: self.protocol,
             administration: self.administration,
             cluster: self.cluster,
+            hosted: self.hosted,
+            alibaba: self.alibaba,
             access_key: self.access_key.map(&found),
             secret: self.secret.map(&found),
             security_token: self.security_token.map(&found),
@@ -298,6 +333,8 @@ impl InstanceView {
                 protocol: spec.protocol,
                 administration: spec.administration.clone(),
                 cluster: spec.cluster.clone(),
+                hosted: spec.extensions.hosted.as_ref().map(HostedSettings::from),
+                alibaba: spec.extensions.alibaba.as_ref().map(AlibabaSettings::from),
                 access_key: parts.map(|parts| parts.access_key.to_string()),
                 secret: parts.map(|parts| parts.secret.to_string()),
                 security_token: parts.and_then(|parts| parts.security_token.as_ref()).map(ToString::to_string),
@@ -321,6 +358,9 @@ pub struct TestQuery {
     /// The topic whose permissions are looked at; any ordinary topic when left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
+    /// Also store three small messages in `topic`, read them back, and write an offset of Causeway's own group.
+    #[serde(skip_serializing_if = "is_default")]
+    pub round_trip: bool,
 }
 
 /// Query of `POST /v1/instances/NAME/brokers/BROKER:rename`.
@@ -362,6 +402,21 @@ pub struct InstanceTest {
     pub brokers: Vec<BrokerFacts>,
     /// One row for each thing that was looked at.
     pub findings: Vec<Finding>,
+    /// What Causeway can do there, and what follows if it cannot.
+    #[serde(default)]
+    pub capabilities: Vec<TriedCapability>,
+}
+
+/// The result of trying a capability.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TriedCapability {
+    /// What was tried.
+    pub capability: Capability,
+    /// `ok` if it works, `failed` if the instance refuses it, and `unknown` if it could not be tried.
+    pub verdict: Verdict,
+    /// What follows for streams, links and moves; empty if it works.
+    pub consequence: String,
 }
 
 /// Settings that a broker's master reports; `null` for those that it does not report.

@@ -6,7 +6,7 @@
 //! instances may share their servers, so clients name theirs in each request (`ClientConfig.setNamespaceV2` of Apache's
 //! client, which Alibaba Cloud's examples call with the identifier).
 
-use causeway_core::instance::InstanceSpec;
+use causeway_core::instance::{Alibaba, AlibabaVersion, InstanceSpec};
 use serde::{Deserialize, Serialize};
 
 /// Provider of an instance. `EventBridge` writes `SelfBuilt`, `Cloud_4` and `Cloud_5`.
@@ -29,6 +29,14 @@ impl InstanceKind {
     /// The kind of an instance.
     #[must_use]
     pub fn of(instance: &InstanceSpec) -> Self {
+        match instance.extensions.alibaba.as_ref().map(Alibaba::version) {
+            Some(AlibabaVersion::Four) => Self::Cloud4,
+            Some(AlibabaVersion::Five) => Self::Cloud5,
+            None => Self::of_address(instance),
+        }
+    }
+
+    fn of_address(instance: &InstanceSpec) -> Self {
         let address = instance.name_servers.first().map_or("", String::as_str);
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         match host.strip_suffix(".aliyuncs.com").and_then(|host| host.rsplit_once('.')) {
@@ -64,6 +72,8 @@ impl InstanceKind {
 pub fn request_namespace(instance: &InstanceSpec) -> &str {
     if InstanceKind::of(instance) != InstanceKind::Cloud5 {
         return "";
+    } else if let Some(alibaba) = &instance.extensions.alibaba {
+        return &alibaba.id;
     }
     let host = instance.name_servers.first().and_then(|address| address.split('.').next()).unwrap_or_default();
     host.strip_suffix("-vpc").unwrap_or(host)

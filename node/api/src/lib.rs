@@ -32,6 +32,7 @@ pub mod expected;
 pub mod failover_rule;
 pub mod failure;
 pub mod finding;
+pub mod hosted;
 pub mod instance;
 pub mod instance_kind;
 pub mod json_text;

@@ -273,6 +273,10 @@ pub enum ObstacleKind {
     DeadLetters,
     /// Producers send faster than the assumed rate of copying.
     Bandwidth,
+    /// A topic or group has to be created at a hosted instance.
+    NotCreated,
+    /// Messages are larger than the new instance takes.
+    MessageSize,
 }
 
 /// Topics and groups that move together.

@@ -438,6 +438,6 @@ pub struct TopicPlan {
     pub instance: Name,
     /// The topic.
     pub topic: String,
-    /// Queues on each master broker; none where the source topic, whose count it follows, is not known.
+    /// Queues on each master broker; none if a vendor chooses them, or the source topic is not known.
     pub queues: Option<u32>,
 }

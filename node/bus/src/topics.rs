@@ -354,9 +354,10 @@ impl Sender {
     }
 
     async fn send(&self, Part { client, sys_flag, .. }: &Part, bytes: Bytes) -> Sent {
+        let batch = OutgoingBatch { sys_flag: *sys_flag, ..OutgoingBatch::new(Content::Batch(bytes), clock::now().0) };
+        client.wait_for_quota(&batch).await;
         let (queue, sent_at) = (self.key.1.clone(), Instant::now());
         let connection = client.connect_for_send(&queue).await.map_err(|error| NotWritten::Failed(error.into()))?;
-        let batch = OutgoingBatch { sys_flag: *sys_flag, ..OutgoingBatch::new(Content::Batch(bytes), clock::now().0) };
         let unconfirmed = match posted(client.send(&queue, batch).await, Durability::Confirmed) {
             DeadLetterResult::Safe => None,
             DeadLetterResult::Weak(error) => Some(error),

@@ -159,7 +159,8 @@ fn follows(context: &Context, view: &State, link: &Link, members: &[&Member]) ->
         && view
             .selected_streams_from(link, &link.spec.source)
             .all(|stream| stream.spec.source.topic == stream.spec.target.topic)
-        && view.instances.get(&link.spec.target).is_some_and(|target| target.spec.administration.is_empty());
+        && view.instances.get(&link.spec.target).is_some_and(|target| target.spec.administration.is_empty())
+        && link.ends().into_iter().all(|at| view.hosted(at).is_none());
     let followers: Vec<_> = lists().flat_map(|list| &list.clients).filter(|_| is_served).collect();
     following::infer(members, &followers, is_whole || !is_served)
 }

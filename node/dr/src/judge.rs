@@ -11,6 +11,7 @@ mod applications;
 pub(crate) mod buses;
 pub mod cluster;
 mod copying;
+mod hosted;
 mod other_links;
 mod standby;
 mod table;
@@ -60,7 +61,7 @@ pub fn judge(facts: Facts<'_>) -> Judgement<'_> {
     let rto = proof.map(|proof| proof.opens_within + noticed);
     let mut findings = other_links::find(&facts);
     if !facts.link.extensions.is_spare {
-        for find in [copying::find, standby::find, applications::find, cluster::find, buses::find] {
+        for find in [copying::find, standby::find, applications::find, cluster::find, buses::find, hosted::find] {
             findings.extend(find(&facts));
         }
         let [rpo, rto] = goals(&facts, &loss, rto).map(|goal| goal.filter(|goal| !goal.is_met()));

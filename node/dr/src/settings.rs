@@ -186,6 +186,13 @@ pub async fn look_with(
             look.access = there;
             look.file = file;
         }
+        let is_change = |found: &&mut Difference| matches!(found.remedy, Remedy::Align(_));
+        for found in look.differences.iter_mut().filter(|_| ends.target.is_hosted()).filter(is_change) {
+            found.remedy = Remedy::ByHand(match ends.target.is_managed() {
+                true => format!("{standby} is hosted: change it there"),
+                false => format!("{standby} is hosted: change it there, and name new groups with --group"),
+            });
+        }
         look.differences.sort_by(|one, other| one.setting.cmp(&other.setting));
         look.has_more = cut(&mut look.differences, MOST_DIFFERENCES);
         Ok((ends, look))
@@ -256,6 +263,10 @@ async fn compare(ends: &Ends, view: &State, link: &Link, board: &LinkBoard) -> R
             is_closed: link.is_closed(standby),
         };
         let mut found = pair.differences();
+        if ends.source.is_hosted() || ends.target.is_hosted() {
+            // Routes do not show it.
+            found.retain(|found| found.setting.name != "order");
+        }
         if let Some(unreadable) = found.iter_mut().find(|found| found.setting.name == topics::UNREADABLE_QUEUES) {
             let brokers =
                 here.iter().filter_map(|(broker, table)| Some((broker, table.topics.get(&stream.spec.source.topic)?)));
@@ -339,8 +350,9 @@ async fn group_tables(
     brokers: &[Arc<str>],
 ) -> Result<GroupTables, RequestError> {
     let asked = brokers.iter().map(|broker| async move {
-        let settings = client.group_settings(broker).await;
-        settings.map(|settings| (Arc::clone(broker), names.of_groups(settings))).map_err(unreported(instance))
+        let mut settings = client.group_settings(broker).await.map_err(unreported(instance))?;
+        settings.remove(client.own_group());
+        Ok((Arc::clone(broker), names.of_groups(settings)))
     });
     futures::stream::iter(asked).buffer_unordered(CONCURRENCY).try_collect().await
 }

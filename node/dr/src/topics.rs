@@ -236,6 +236,12 @@ fn select(
             found.unfit.insert(topic, format!("{mapped} cannot be a topic's name at {}", target.name));
             continue;
         }
+        if target.named_only().is_some_and(|hosted| !hosted.topics.contains(&mapped)) {
+            let at = &target.name;
+            let why = format!("create it at {at}, and name it: causeway instance change {at} --topic {mapped}");
+            found.unfit.insert(topic, why);
+            continue;
+        }
         found.selected.push(FoundTopic {
             topic,
             source: Endpoint { instance: source.name.clone(), topic: whole },

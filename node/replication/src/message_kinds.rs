@@ -101,6 +101,7 @@ pub struct Sample {
     pub kinds: Kinds,
     pub messages: u64,
     pub bytes: u64,
+    pub largest_body: u64,
     /// Latest store time, in milliseconds since 1970.
     pub latest_ms: Option<i64>,
 }
@@ -153,6 +154,7 @@ pub async fn sample_queues(client: &Client, queues: &[(Queue, Range<i64>)]) -> R
         sample.kinds.extend(records.iter().map(Kind::of));
         sample.messages += count(records.len());
         sample.bytes += count(bytes);
+        sample.largest_body = records.iter().map(|record| count(record.body.len())).fold(sample.largest_body, u64::max);
         sample.latest_ms = sample.latest_ms.max(records.iter().map(|record| record.store_timestamp).max());
     }
     Ok(sample)

@@ -102,9 +102,9 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
 
     async fn copy(&mut self) -> Result<Infallible, Interruption> {
         loop {
-            if let Some(link) = self.job.throttle.as_ref().and_then(|throttle| throttle.link()) {
-                self.batcher.shrink_batches(link.largest_batch());
-            }
+            let link = self.job.throttle.as_ref().and_then(|throttle| throttle.link());
+            let (messages, bytes) = link.map_or((usize::MAX, usize::MAX), |link| link.largest_batch());
+            self.batcher.shrink_batches((messages.min(self.writer.sink.largest_batch()), bytes));
             let ready = tokio::select! {
                 biased;
                 // The next batch: contiguous, valid records that were filtered, transformed and packed on arrival.

@@ -143,6 +143,21 @@ pub trait Sink: Queue {
     /// Maximum size of a body, and of all encoded messages in one send; `None` if the broker does not report it.
     fn message_limit(&self) -> impl Future<Output = Result<Option<usize>, RequestError>> + Send;
 
+    /// Number of messages that a batch should have at most, once the target has throttled sends or refused a batch.
+    fn largest_batch(&self) -> usize {
+        usize::MAX
+    }
+
+    /// True if the target is known to refuse a batch with so many messages.
+    fn is_too_many(&self, _messages: i64) -> bool {
+        false
+    }
+
+    /// Waits until the quota of the target has room for a send. May be dropped.
+    fn wait_for_quota(&self, _message: &OutgoingBatch) -> impl Future<Output = ()> + Send {
+        ready(())
+    }
+
     /// False if the broker is known to fill no light queues.
     fn fills_light_queues(&self) -> impl Future<Output = bool> + Send {
         ready(true)

@@ -73,7 +73,9 @@ pub fn code_of(error: &causeway_rocketmq::Error) -> ErrorCode {
         Failure::ReadOnly { .. } | Failure::ProxyDenied { .. } => ErrorCode::InstanceDenied,
         Failure::Expired { .. } => ErrorCode::CredentialsExpired,
         Failure::TopicMissing { .. } => ErrorCode::TopicMissing,
-        Failure::Unsupported { .. } => ErrorCode::Unsupported,
+        Failure::Unsupported { .. } | Failure::NotCreated(_) | Failure::NotChanged(_) | Failure::NotNamed(_) => {
+            ErrorCode::Unsupported
+        }
         Failure::Overloaded { .. } => ErrorCode::Busy,
         Failure::Refused { class, .. } => match class {
             Class::Authentication | Class::NoPermission => ErrorCode::InstanceDenied,

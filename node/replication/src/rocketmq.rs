@@ -118,6 +118,18 @@ impl Sink for TargetQueue {
         Ok(limits.and_then(|limits| limits.maximum_message_bytes).and_then(|bytes| usize::try_from(bytes).ok()))
     }
 
+    fn largest_batch(&self) -> usize {
+        self.client.largest_batch().and_then(|messages| messages.try_into().ok()).unwrap_or(usize::MAX)
+    }
+
+    fn is_too_many(&self, messages: i64) -> bool {
+        self.client.is_too_many(messages.try_into().unwrap_or(u32::MAX))
+    }
+
+    async fn wait_for_quota(&self, message: &OutgoingBatch) {
+        self.client.wait_for_quota(message).await;
+    }
+
     async fn fills_light_queues(&self) -> bool {
         // Brokers before 4.9.3 do not have the settings.
         let limits = self.client.broker_limits(&self.queue.broker).await.ok().flatten();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::error::Error;
+use crate::quota::Quota;
 use crate::wire::code::request;
 
 /// Time for which an unused budget is saved, so that a single operation need not wait.
@@ -76,6 +77,7 @@ pub struct Budget {
     /// Time that one administrative request uses up.
     cost: Duration,
     servers: Mutex<BTreeMap<String, Server>>,
+    pub(crate) quota: Quota,
 }
 
 #[derive(Debug, Default)]

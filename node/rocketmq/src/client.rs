@@ -5,8 +5,6 @@
 //! it, with a slave; callers back off between attempts. The next request reopens a lost connection. Sends go to masters
 //! only and are never repeated.
 
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,11 +14,11 @@ use clock::BrokerClocks;
 use dispatch::Dispatched;
 use proxied::ProxiedConsumers;
 use pull::suggestions::Suggestions;
-use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use self::batches::NewTopics;
 use self::broker::BrokerLimits;
+pub(crate) use self::fields::{body_json, field, hash, queue_fields, with_address};
 use crate::budget::RequestKind;
 use crate::directory::Directory;
 use crate::error::{Class, Error, cap, classify};
@@ -33,7 +31,6 @@ use crate::socket::SocketOptions;
 use crate::tls::Connector;
 use crate::wire::code::response::{GO_AWAY, SUCCESS};
 use crate::wire::frame::{Fields, Frame, Serialization};
-use crate::wire::json;
 
 pub(crate) mod access;
 pub(crate) mod accounts;
@@ -44,13 +41,17 @@ pub(crate) mod cold_reads;
 pub(crate) mod connected;
 mod delayed;
 pub(crate) mod dispatch;
+mod fields;
 pub(crate) mod following;
 pub(crate) mod group;
 pub(crate) mod held_back;
+mod hosted;
+mod hosted_offsets;
 mod identity;
 pub(crate) mod index;
 mod inventory;
 pub(crate) mod kind;
+mod managed;
 mod name_servers;
 pub(crate) mod offset_table;
 mod offsets;
@@ -298,6 +299,9 @@ impl Client {
         timeout: Duration,
     ) -> Result<Frame, Error> {
         let settings = &self.inner.settings;
+        if self.is_hosted() && !hosted::is_for_clients(request.code) {
+            return Ok(releases::refusal(hosted::CLIENTS_ONLY.to_owned()));
+        }
         let kind = RequestKind::of(request.code, self.is_urgent);
         if kind == RequestKind::Admin {
             settings.budget.wait(address, timeout).await?;
@@ -311,8 +315,12 @@ impl Client {
             close_if_abandoned: false,
         };
         let answer = session.exchange(request, options).await.map_err(|Failure { error, .. }| error)?;
-        if kind != RequestKind::Route && !session.release.initialized() {
-            releases::note(session, address, &answer)?;
+        if kind != RequestKind::Route {
+            name_servers::expect_forwarded(&answer)?;
+            // The version of a vendor's broker is none of Apache's releases.
+            if !session.release.initialized() && !self.is_hosted() {
+                releases::note(session, address, &answer)?;
+            }
         }
         if answer.code == GO_AWAY {
             // The server is shutting down: the next request opens a new connection.
@@ -454,43 +462,5 @@ impl Client {
         for address in self.inner.directory.update_brokers(brokers) {
             self.inner.sessions.retire(&address);
         }
-    }
-}
-
-/// Initial capacity for the fields of a pull, the most frequent request.
-const LIKELY_FIELDS: usize = 16;
-const LIKELY_BYTES: usize = 512;
-
-/// Spreads queues over connections.
-pub(crate) fn hash(queue: &Queue) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    queue.hash(&mut hasher);
-    hasher.finish()
-}
-
-/// Fields that name a queue. Proxies need `bname`, because they have no queues of their own.
-pub(crate) fn queue_fields(queue: &Queue) -> Fields {
-    let mut fields = Fields::with_capacity(LIKELY_BYTES, LIKELY_FIELDS);
-    fields.push("topic", &queue.topic);
-    fields.push("queueId", queue.id);
-    fields.push("bname", &queue.broker);
-    fields
-}
-
-/// Parses a body as JSON, including the non-standard forms that fastjson writes.
-pub(crate) fn body_json(address: &str, answer: &Frame) -> Result<Value, Error> {
-    json::parse(&answer.body).map_err(|error| Error::malformed(address, error))
-}
-
-/// Parses a required header field.
-pub(crate) fn field<T: std::str::FromStr>(address: &str, answer: &Frame, name: &'static str) -> Result<T, Error> {
-    answer.fields.parse(name).map_err(|error| Error::malformed(address, error))
-}
-
-/// Adds the address to an error from a parser that does not know it.
-pub(crate) fn with_address(error: Error, address: &str) -> Error {
-    match error {
-        Error::Malformed { reason, .. } => Error::Malformed { address: address.to_owned(), reason },
-        other => other,
     }
 }

@@ -135,6 +135,24 @@ pub enum Error {
     /// The cluster uses a feature that this client does not support.
     #[error("not supported: {feature}")]
     Unsupported { feature: String },
+    /// Only the customer can create this at a hosted instance.
+    #[error("{0} does not exist, and Causeway creates nothing at a hosted instance: create it there")]
+    NotCreated(String),
+    /// Only the customer can change this at a hosted instance.
+    #[error("Causeway cannot create or change {0} at a hosted instance: do that there")]
+    NotChanged(String),
+    /// The settings of a hosted instance lack a topic or group.
+    #[error(
+        "the hosted instance does not name {0}: create it there, and name it with `causeway instance change INSTANCE \
+         --topic TOPIC --group GROUP`"
+    )]
+    NotNamed(String),
+    /// The broker does not have the group that this client pulls with.
+    #[error(
+        "consumer group {0} does not exist: create it, or name another group for Causeway with `causeway instance \
+         change INSTANCE --own-group GROUP`"
+    )]
+    OwnGroupMissing(String),
     /// The route says that the topic, or the whole broker, accepts no messages.
     #[error("topic {topic} is read-only at broker {broker}")]
     ReadOnly { topic: String, broker: String },
@@ -208,6 +226,8 @@ impl Error {
             Self::Refused { class, .. } => Some(*class),
             Self::Expired { .. } => Some(Class::Authentication),
             Self::TopicMissing { .. } => Some(Class::TopicMissing),
+            Self::NotCreated(_) | Self::NotChanged(_) | Self::NotNamed(_) => Some(Class::NotSupported),
+            Self::OwnGroupMissing(_) => Some(Class::GroupMissing),
             _ => None,
         }
     }
@@ -250,6 +270,9 @@ pub fn cap(text: &str) -> String {
 pub(crate) fn classify(code: i32, remark: &str) -> Class {
     match code {
         response::SYSTEM_ERROR if remark.starts_with(ACL_EXCEPTION) => classify_acl(remark),
+        response::SYSTEM_ERROR if ALIBABA_ACCESS_CONTROL.iter().any(|text| remark.contains(text)) => {
+            classify_alibaba(remark)
+        }
         response::SYSTEM_ERROR if remark.contains(UNSIGNED) => Class::Authentication,
         response::SYSTEM_ERROR if remark.contains(NO_RIGHTS_LISTED) => Class::NoPermission,
         // Proxies use this code when their own access control refuses, before they ask a broker.
@@ -283,8 +306,25 @@ fn is_stranger(remark: &str) -> bool {
         || (remark.starts_with("User:") && (remark.ends_with("not found.") || remark.ends_with("is disabled.")))
 }
 
-/// `ResponseCode.FLOW_CONTROL`, used only by broker plug-ins.
-const FLOW_CONTROL: i32 = 215;
+/// `ResponseCode.FLOW_CONTROL`. Vendors refuse a request with it that exceeds the customer's quota.
+pub(crate) const FLOW_CONTROL: i32 = 215;
+
+/// Packages in the remarks with which Alibaba Cloud 4.0 refuses a request before executing it.
+const ALIBABA_ACCESS_CONTROL: [&str; 2] = ["com.alibaba.ons.open.auth.", "ons.api.impl.authority.exception."];
+
+/// The remarks are those of public reports, such as alibaba/canal 3540 and 3596, and apache/rocketmq-exporter 27.
+fn classify_alibaba(remark: &str) -> Class {
+    let has = |texts: &[&str]| texts.iter().any(|text| remark.contains(text));
+    match () {
+        // It finds no topic or group in a request of administrators.
+        () if has(&["AccessResource.parseAccessResource"]) => Class::NotSupported,
+        () if has(&["signature validate failed", "accessKey is blank"]) => Class::Authentication,
+        () if has(&["not created"]) && has(&["%GID_", "%GID-", " GID_", " GID-", "CID_RMQ_SYS_"]) => {
+            Class::GroupMissing
+        }
+        () => Class::NoPermission,
+    }
+}
 
 /// Start of the remark of a 4.9 broker whose access control refused the request before executing it.
 pub(crate) const ACL_EXCEPTION: &str = "org.apache.rocketmq.acl.common.AclException";
@@ -327,6 +367,15 @@ mod tests {
             (1, "queueId[99] is illegal, topic:[t]", Class::InvalidParameter),
             (1, "check signature failed.", Class::Authentication),
             (1, "User:app has no permission to access Topic:t from 127.0.0.1", Class::NoPermission),
+            (
+                1,
+                "NullPointerException, com.alibaba.ons.open.auth.resource.AccessResource.parseAccessResource(",
+                Class::NotSupported,
+            ),
+            (1, "signature validate failed., com.alibaba.ons.open.auth.service.", Class::Authentication),
+            (1, "maybe the resource MQ_INST_1_a%pay not created, com.alibaba.ons.open.auth.", Class::NoPermission),
+            (1, "maybe the resource MQ_INST_1_a%GID_x not created, com.alibaba.ons.open.auth.", Class::GroupMissing),
+            (215, "messages flow control", Class::Busy),
             (2, "[REJECTREQUEST]system busy", Class::Busy),
             (3, " request type 43 not supported", Class::NotSupported),
             (16, "check signature failed.", Class::Authentication),

@@ -6,11 +6,18 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use crate::hosted::SeenRoutes;
+use crate::management::Managed;
 use crate::route::{BrokerInfo, Permission, Route};
 
 /// The latest inventory of an instance.
 #[derive(Debug, Default)]
-pub struct SharedInventory(pub(crate) Mutex<Latest>);
+pub struct SharedInventory {
+    pub(crate) latest: Mutex<Latest>,
+    /// In its place at a hosted instance.
+    pub(crate) named: SeenRoutes,
+    pub(crate) managed: Managed,
+}
 
 #[derive(Debug, Default)]
 pub(crate) enum Latest {

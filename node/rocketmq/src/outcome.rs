@@ -4,7 +4,7 @@
 //! else that is not a success is unknown, however clear it sounds. Some brokers send `[PC_SYNCHRONIZED]`, "in-sync
 //! replicas not enough" and code 14 after an append.
 
-use crate::error::{Class, Error, cap, classify};
+use crate::error::{Class, Error, FLOW_CONTROL, cap, classify};
 use crate::wire::code::response;
 use crate::wire::frame::Frame;
 
@@ -142,6 +142,9 @@ fn classify_refusal(address: &str, code: i32, remark: &str) -> SendOutcome {
         response::SYSTEM_ERROR | response::NO_PERMISSION if class == Class::NoPermission => {
             Refusal::NoPermission(shown)
         }
+        response::SYSTEM_ERROR if class == Class::NotSupported => Refusal::NotSupported(shown),
+        response::SYSTEM_ERROR if class == Class::GroupMissing => Refusal::GroupMissing(shown),
+        FLOW_CONTROL => Refusal::Busy(shown),
         response::SYSTEM_ERROR if starts(&TOO_LARGE_BEFORE_APPEND) => Refusal::TooLarge(shown),
         response::SYSTEM_ERROR if starts(&INVALID_BEFORE_APPEND) => Refusal::InvalidParameter(shown),
         response::SYSTEM_ERROR if remark.starts_with(NOT_YET_IN_SERVICE) => Refusal::Busy(shown),
@@ -201,6 +204,7 @@ mod tests {
             (2, "[OVERLOAD]system busy, start flow control for a while", |r| matches!(r, Refusal::Busy(_))),
             (2, "[TIMEOUT_CLEAN_QUEUE]broker busy, period in queue: 201ms", |r| matches!(r, Refusal::Busy(_))),
             (2, "[PCBUSY_CLEAN_QUEUE]broker busy, period in queue: 3ms", |r| matches!(r, Refusal::Busy(_))),
+            (215, "messages flow control", |r| matches!(r, Refusal::Busy(_))),
             (1, "broker unable to service, until 2026-01-01 00:00:00", |r| matches!(r, Refusal::Busy(_))),
             (1, "java.lang.RuntimeException: message body size exceeded, org.apache", |r| {
                 matches!(r, Refusal::TooLarge(_))
@@ -256,7 +260,6 @@ mod tests {
             (1, "create mapped file failed, server is busy or broken."),
             (1, ""),
             (14, "service not available now"),
-            (215, "flow control"),
             (501, "not leader"),
             (1500, "please go away"),
             (-1, ""),

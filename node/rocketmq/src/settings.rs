@@ -9,8 +9,10 @@ use std::time::Duration;
 use crate::budget::Budget;
 use crate::credentials::LiveCredentials;
 use crate::error::Error;
+use crate::hosted::Hosted;
 use crate::inventory::SharedInventory;
 use crate::known_brokers::KnownBrokers;
+use crate::management::Management;
 use crate::network::{Network, is_host_and_port};
 use crate::tls::TlsSettings;
 
@@ -32,6 +34,10 @@ pub struct ClientSettings {
     pub known_brokers: Option<Arc<dyn KnownBrokers>>,
     /// Instance named in every request, for servers that several instances share; empty if there is none.
     pub namespace: String,
+    /// Set if the instance serves only the requests of producers and consumers.
+    pub hosted: Option<Arc<Hosted>>,
+    /// The API of the vendor of a hosted instance.
+    pub management: Option<Arc<dyn Management>>,
     /// Signs every request when set.
     pub credentials: Option<LiveCredentials>,
     /// Uses TLS for name servers and brokers when set. Never falls back to plain text.
@@ -85,6 +91,8 @@ impl ClientSettings {
             cluster: None,
             known_brokers: None,
             namespace: String::new(),
+            hosted: None,
+            management: None,
             credentials: None,
             tls: None,
             network: Network::default(),

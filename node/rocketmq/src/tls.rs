@@ -8,12 +8,12 @@ mod words;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use rustls::ClientConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -22,6 +22,12 @@ pub use self::trust::{Verifier, client_identity};
 pub use self::words::explain;
 use self::words::in_words;
 use crate::error::Error;
+
+/// Authorities of the system, read once. `SSL_CERT_FILE` and `SSL_CERT_DIR` name others.
+pub static SYSTEM: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
+    let all = rustls_native_certs::load_native_certs().certs.into_iter();
+    all.filter(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok()).collect()
+});
 
 /// TLS settings for one cluster.
 #[derive(Debug, Clone)]
@@ -40,6 +46,8 @@ pub struct TlsSettings {
 pub enum Trust {
     /// Certificates in this PEM file, and those issued by a CA in it.
     AuthorityFile(PathBuf),
+    /// Certificates issued by the authorities of the system, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    System,
     /// Any certificate: encrypts, but does not authenticate the server. For test clusters.
     AnyCertificateInsecure,
 }
@@ -75,6 +83,9 @@ impl Connector {
         let verifier = match &settings.trust {
             Trust::AuthorityFile(path) => {
                 Verifier::new(certificates(path)?).map_err(|error| file(path, in_words(&error)))?
+            }
+            Trust::System => {
+                Verifier::new(SYSTEM.clone()).map_err(|error| fault("authorities of the system", error))?
             }
             Trust::AnyCertificateInsecure => Verifier::accepting_any(),
         };

@@ -12,6 +12,7 @@ pub mod budgets;
 pub mod credentials;
 pub mod delivered_log;
 pub mod grpc;
+mod hosted;
 pub mod known_brokers;
 pub mod limiters;
 pub mod masters;
@@ -345,6 +346,7 @@ impl ClientPool {
         if let Some(name) = &spec.network {
             settings.network = self.network(&spec.name, name)?;
         }
+        self.apply_hosted(spec, &mut settings)?;
         Ok(settings)
     }
 

@@ -124,7 +124,7 @@ impl Losses {
     ) -> Result<(), RequestError> {
         let client = instances.connect(at, Purpose::Lookup).await?;
         let failed = |error| RequestError::at(at, &error);
-        for ((broker, topic), queues) in &self.missing {
+        for ((broker, topic), queues) in self.missing.iter().filter(|_| !client.is_hosted()) {
             let others = client.topic_settings(topic).await.map_err(failed)?.unwrap_or_default();
             // Name servers can keep the routes of a broker that has restarted quickly. Then no stream would create it.
             if others.is_empty() && client.refresh_route(topic).await.is_err() {

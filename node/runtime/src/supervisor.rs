@@ -24,6 +24,7 @@ pub mod discovery;
 pub mod exits;
 pub mod group_progress;
 pub mod grpc_topic;
+mod hosted_topic;
 pub mod key_keeper;
 pub mod launch;
 pub mod partition_supervisor;

@@ -30,6 +30,9 @@ use crate::verification::pair::Pair;
 /// Minimum time between two checks of a partition.
 const ROUND: Duration = Duration::from_secs(5);
 
+/// Pause after a check without new messages, if an instance is hosted and may bill its requests.
+const HOSTED_REST: Duration = Duration::from_secs(120);
+
 /// Target for the time in which all partitions are checked once, if the budget allows it, in seconds.
 const WANTED_ROUND: u32 = 60;
 
@@ -61,9 +64,12 @@ pub struct Keeping {
 /// Verifies copies until the node stops.
 pub async fn keep(keeping: Keeping) {
     let mut cursors: BTreeMap<PartitionId, VerificationCursor> = BTreeMap::new();
+    let mut resting_until = BTreeMap::new();
     loop {
         let round = Instant::now() + ROUND;
-        let due = keeping.due();
+        let mut due = keeping.due();
+        resting_until.retain(|_, until| Instant::now() < *until);
+        due.retain(|id| !resting_until.contains_key(id));
         cursors.retain(|id, _| keeping.owns(id));
         let most = share(keeping.messages_per_second, due.len());
         for id in due {
@@ -76,6 +82,9 @@ pub async fn keep(keeping: Keeping) {
                 }
                 Err(_) => 0,
             };
+            if read == 0 && keeping.is_hosted(&id) {
+                resting_until.insert(id, Instant::now() + HOSTED_REST);
+            }
             sleep(pause(read, keeping.messages_per_second)).await;
         }
         sleep_until(round).await;
@@ -102,6 +111,11 @@ impl Keeping {
 
     fn owns(&self, id: &PartitionId) -> bool {
         self.latest().partitions.get(id).is_some_and(|partition| partition.owner == Some(self.me))
+    }
+
+    fn is_hosted(&self, id: &PartitionId) -> bool {
+        let view = self.latest();
+        view.stream_by_id(id.stream).is_some_and(|stream| stream.spec.instances().any(|at| view.hosted(at).is_some()))
     }
 
     fn due(&self) -> Vec<PartitionId> {

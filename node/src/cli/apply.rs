@@ -261,6 +261,9 @@ fn plan(session: &mut Session, file: &ComparedFile) -> Result<Plan, Failure> {
         };
         let cluster = now.and_then(|(_, now)| now.rocketmq.cluster.as_ref());
         wanted.rocketmq.cluster = declared(wanted.rocketmq.cluster, cluster, String::new());
+        now.into_iter().for_each(|(_, now)| wanted.rocketmq.keep_found(&now.rocketmq));
+        let hosted = now.and_then(|(_, now)| now.rocketmq.hosted.as_ref());
+        wanted.rocketmq.hosted = declared(wanted.rocketmq.hosted, hosted, Default::default());
         steps.extend(Step::new(Kind::Instance, &wanted.name, now, &wanted));
     }
     for mut wanted in links {

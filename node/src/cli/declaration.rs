@@ -6,6 +6,7 @@ use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
 use causeway_api::bus_source::PutSource;
 use causeway_api::event_stream::PutEventStream;
+use causeway_api::hosted::GROUP_AND_TOPIC;
 use causeway_api::link::{CreateLink, LinkView};
 use causeway_api::network::{NetworkView, PutNetwork};
 use causeway_api::site::PutSite;
@@ -82,6 +83,11 @@ impl Declaration {
     /// are: the plan tells them with all other faults.
     fn read_addresses(&mut self) {
         for CreateInstance { rocketmq, .. } in &mut self.instances {
+            // Nodes keep these in order.
+            for names in rocketmq.hosted.iter_mut().flat_map(|hosted| [&mut hosted.topics, &mut hosted.groups]) {
+                names.sort_by(|one, other| one.split(GROUP_AND_TOPIC).cmp(other.split(GROUP_AND_TOPIC)));
+                names.dedup();
+            }
             for typed in [&mut rocketmq.name_servers, &mut rocketmq.administration] {
                 if let Ok(addresses) = read_list(typed) {
                     *typed = addresses;

@@ -1,8 +1,11 @@
 //! `causeway instance ...`
 
+mod capabilities;
+
 use std::io::BufRead;
 
 use causeway_api::address::AddressProbe;
+use causeway_api::hosted::Capability;
 use causeway_api::instance::{CredentialsView, RocketmqSettings, TlsSettings};
 use causeway_api::instance_kind::InstanceKind;
 use causeway_api::{
@@ -40,7 +43,7 @@ pub fn execute(session: &mut Session, command: InstanceCommand) -> Result<Exit, 
         InstanceCommand::Change(change) => instance_change::execute(session, *change, &mut std::io::stdin().lock()),
         InstanceCommand::List => list(session),
         InstanceCommand::Show { name } => show(session, &name),
-        InstanceCommand::Test { name, topic } => test(session, &name, topic.as_deref()),
+        InstanceCommand::Test { name, topic, round_trip } => test(session, &name, topic.as_deref(), round_trip),
         InstanceCommand::Probe { server, connection } => {
             probe(session, server, *connection, &mut std::io::stdin().lock())
         }
@@ -89,6 +92,8 @@ fn settings(
         protocol,
         administration,
         cluster: None,
+        hosted: None,
+        alibaba: None,
         access_key,
         secret,
         security_token,
@@ -104,7 +109,8 @@ fn add(session: &mut Session, add: AddInstance, input: &mut dyn BufRead) -> Resu
         ServerProtocol::Grpc => Protocol::Grpc,
     };
     let rocketmq = settings((add.name_servers, protocol, add.admin_name_servers), add.connection, input)?;
-    let rocketmq = RocketmqSettings { cluster: add.cluster, ..rocketmq };
+    let (alibaba, hosted) = (add.hosted.alibaba(), add.hosted.added_to(None));
+    let rocketmq = RocketmqSettings { cluster: add.cluster, hosted, alibaba, ..rocketmq };
     let body = CreateInstance { name: add.name, region: add.region, identity: add.identity, rocketmq };
     let answer = session.api.post(&format!("/v1/instances{}", query(add.change.dry_run)), Some(&body));
     let answer = answer.map_err(|failure| {
@@ -258,10 +264,11 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     let none = || "none".to_owned();
     let some = |text: String| if text.is_empty() { none() } else { text };
     let streams: Vec<&str> = instance.streams.iter().map(causeway_core::name::Name::as_str).collect();
+    let is_of_other_vendor = rocketmq.hosted.is_some() && instance.kind == InstanceKind::SelfBuilt;
     for (what, value) in [
         ("instance", instance.name.to_string()),
         ("region", instance.region.to_string()),
-        ("run by", own(instance.kind.words())),
+        ("run by", own(if is_of_other_vendor { "a vendor" } else { instance.kind.words() })),
         ("name servers", rocketmq.name_servers.join(", ")),
         ("protocol", if rocketmq.protocol == Protocol::Grpc { "gRPC" } else { "remoting" }.to_owned()),
         ("administration", some(rocketmq.administration.join(", "))),
@@ -280,6 +287,15 @@ fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     ] {
         session.screen.field(what, 16, &value);
     }
+    if let Some(alibaba) = &rocketmq.alibaba {
+        session.screen.field("instance id", 16, &alibaba.instance_id);
+        session.screen.field("management API", 16, alibaba.endpoint.as_deref().unwrap_or_default());
+    }
+    if let Some(hosted) = &rocketmq.hosted {
+        session.screen.field("own group", 16, &hosted.own_group);
+        session.screen.field("named topics", 16, &some(hosted.topics.join(", ")));
+        session.screen.field("named groups", 16, &some(hosted.groups.join(", ")));
+    }
     Ok(Exit::Done)
 }
 
@@ -291,8 +307,9 @@ fn signs_with(credentials: Option<&CredentialsView>) -> String {
     format!("credentials found {}{end}{}", time(*since), failure.unwrap_or_default())
 }
 
-fn test(session: &mut Session, name: &str, topic: Option<&str>) -> Result<Exit, Failure> {
-    let topic = topic.map_or(String::new(), |topic| format!("?topic={}", segment(topic)));
+fn test(session: &mut Session, name: &str, topic: Option<&str>, round_trip: bool) -> Result<Exit, Failure> {
+    let round_trip = if round_trip { "&round_trip=true" } else { "" };
+    let topic = topic.map_or(String::new(), |topic| format!("?topic={}{round_trip}", segment(topic)));
     let path = format!("/v1/instances/{}:test{topic}", segment(name));
     let answer = session.api.post(&path, None::<&Value>)?;
     let test: InstanceTest = session.api.read(&answer)?;
@@ -300,6 +317,9 @@ fn test(session: &mut Session, name: &str, topic: Option<&str>) -> Result<Exit, 
         session.screen.json(&answer);
     } else {
         session.screen.table(&findings(&test.findings));
+        if !test.capabilities.is_empty() {
+            session.screen.table(&capabilities::table(&test.capabilities));
+        }
         session.screen.line(conclusion(&test));
         if let Some(address) = unanswered(&test) {
             session.screen.line(format!("  what is at this address: causeway instance probe {address}"));
@@ -376,7 +396,12 @@ pub fn conclusion(test: &InstanceTest) -> String {
     let count = |verdict| test.findings.iter().filter(|finding| finding.verdict == verdict).count();
     let failed = u64::try_from(count(Verdict::Failed)).unwrap_or(u64::MAX);
     let took = seconds(test.took_seconds);
-    if test.passed {
+    let has = |capability, verdict| {
+        test.capabilities.iter().any(|one| (one.capability, one.verdict) == (capability, verdict))
+    };
+    if test.passed && has(Capability::List, Verdict::Failed) && has(Capability::Pull, Verdict::Unknown) {
+        format!("  {} answers, and whether it can be read is not known: name a topic with --topic", test.instance)
+    } else if test.passed {
         format!("  {} can be used; tested in {took}", test.instance)
     } else {
         format!("  {} cannot be used yet: {} failed; tested in {took}", test.instance, counted(failed, "check"))

@@ -3,6 +3,7 @@
 
 use std::io::BufRead;
 
+use causeway_api::hosted::{GROUP_AND_TOPIC, HostedSettings};
 use causeway_api::instance::{RocketmqSettings, TlsSettings};
 use causeway_api::{CreateInstance, InstanceView, SecretInput};
 use serde_json::Value;
@@ -48,8 +49,17 @@ fn changed(now: InstanceView, change: ChangeInstance, input: &mut dyn BufRead) -
     let has_parts = [&new_key, &new_secret, &new_token].into_iter().any(Option::is_some);
     let is_whole = change.credentials.is_some();
     let part = |typed: Option<SecretInput>, registered: Option<SecretInput>| typed.or(registered.filter(|_| !is_whole));
+    let mut alibaba = change.hosted.alibaba();
+    let same =
+        registered.alibaba.as_ref().filter(|known| Some(&known.instance_id) == change.hosted.alibaba_instance.as_ref());
+    if let Some((new, known)) = alibaba.as_mut().zip(same) {
+        new.endpoint = new.endpoint.take().or_else(|| known.endpoint.clone());
+    }
+    // With an id, the node finds the endpoint again.
+    let keeps_servers = change.name_servers.is_empty() && alibaba.is_none();
     let rocketmq = RocketmqSettings {
-        name_servers: if change.name_servers.is_empty() { registered.name_servers } else { change.name_servers },
+        alibaba: alibaba.or(registered.alibaba).filter(|_| !change.not_hosted),
+        name_servers: if keeps_servers { registered.name_servers } else { change.name_servers },
         protocol: registered.protocol,
         administration: match change.admin_name_servers {
             _ if change.no_admin_name_server => Vec::new(),
@@ -61,6 +71,11 @@ fn changed(now: InstanceView, change: ChangeInstance, input: &mut dyn BufRead) -
             Some(cluster) if cluster.is_empty() => registered.cluster.map(|_| cluster),
             typed => typed.or(registered.cluster),
         },
+        hosted: match change.hosted.added_to(registered.hosted) {
+            // Left out of the request, they would stay as they are.
+            Some(_) if change.not_hosted => Some(HostedSettings::default()),
+            hosted => without(hosted, &change.forget)?,
+        },
         access_key: part(new_key, registered.access_key),
         secret: part(new_secret, registered.secret),
         security_token: part(new_token, registered.security_token),
@@ -70,6 +85,18 @@ fn changed(now: InstanceView, change: ChangeInstance, input: &mut dyn BufRead) -
     };
     let region = change.region.unwrap_or_else(|| now.region.to_string());
     Ok(CreateInstance { name: now.name.to_string(), region, identity: None, rocketmq })
+}
+
+/// Takes out topics and groups, and the pairs that have one of them.
+fn without(mut hosted: Option<HostedSettings>, names: &[String]) -> Result<Option<HostedSettings>, Failure> {
+    for name in names {
+        let has = |entry: &mut String| entry == name || entry.split(GROUP_AND_TOPIC).any(|part| part == name);
+        let lists = hosted.iter_mut().flat_map(|hosted| [&mut hosted.topics, &mut hosted.groups]);
+        if lists.map(|list| list.extract_if(.., has).count()).sum::<usize>() == 0 {
+            return Err(Failure::usage(format!("the instance names no topic or group {name}")));
+        }
+    }
+    Ok(hosted)
 }
 
 fn changed_tls(now: Option<TlsSettings>, change: &ChangeInstance) -> Result<Option<TlsSettings>, Failure> {

@@ -205,7 +205,7 @@ pub fn plan(plan: &StreamPlan) -> Vec<String> {
         Some(topic) => {
             let queues = topic.queues.map(|queues| counted(u64::from(queues), "queue"));
             let queues = queues.map_or_else(
-                || format!("; number of queues {unreported}"),
+                || if plan.would_run.is_some() { String::new() } else { format!("; number of queues {unreported}") },
                 |queues| format!(" with {queues} on each broker"),
             );
             format!("  would create  {}/{}{queues}", topic.instance, topic.topic)

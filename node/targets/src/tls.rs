@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
+pub(crate) use causeway_rocketmq::tls::SYSTEM;
 use causeway_rocketmq::tls::{Verifier, client_identity, explain};
+use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
@@ -13,11 +14,6 @@ use crate::guard::{Address, Error};
 use crate::parameters::Parameters;
 use crate::settings::Certificates;
 
-/// Authorities of the system, read once. `SSL_CERT_FILE` and `SSL_CERT_DIR` name others.
-pub(crate) static SYSTEM: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
-    let all = rustls_native_certs::load_native_certs().certs.into_iter();
-    all.filter(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok()).collect()
-});
 static SYSTEM_ROOTS: LazyLock<Option<Arc<Verifier>>> = LazyLock::new(|| roots(SYSTEM.clone()));
 
 /// A connection with or without TLS.

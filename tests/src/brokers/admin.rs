@@ -14,6 +14,7 @@ const GET_TOPIC_CONFIG: i32 = 351;
 const QUERY_CONSUMER_OFFSET: i32 = 14;
 const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: i32 = 200;
 pub(super) const GET_MAX_OFFSET: i32 = 30;
+const GET_CONSUMER_CONNECTION_LIST: i32 = 203;
 const GET_ROUTE: i32 = 105;
 const GET_ALL_CONSUMER_OFFSET: i32 = 43;
 const GET_ALL_SUBSCRIPTIONGROUP_CONFIG: i32 = 201;
@@ -125,6 +126,14 @@ impl Admin<'_> {
         let fields = [("consumerGroup", group), ("topic", topic), ("queueId", &queue), ("setZeroIfNotFound", "false")];
         let answer = self.remote.call(&self.cluster.brokers[broker].address(), QUERY_CONSUMER_OFFSET, &fields, &[]);
         answer.ok().filter(|answer| answer.code == 0).as_ref().and_then(offset_of)
+    }
+
+    /// Consumers of a group at the first master, as it lists them.
+    pub fn consumers(&self, group: &str) -> Vec<Value> {
+        let (address, fields) = (self.cluster.brokers[0].address(), [("consumerGroup", group)]);
+        let answer = self.remote.call(&address, GET_CONSUMER_CONNECTION_LIST, &fields, &[]).unwrap();
+        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        body["connectionSet"].as_array().cloned().unwrap_or_default()
     }
 
     pub fn create_group(&self, broker: usize, group: &str) {

@@ -1,5 +1,6 @@
 //! System tier: tests that need root, servers, a browser or clients in other languages. `tests/run system` runs them.
 
+mod alibaba;
 mod buses;
 mod chart;
 mod chores;

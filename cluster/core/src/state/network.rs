@@ -1,7 +1,7 @@
 //! Commands for networks.
 
 use super::{Entry, State, expect_version};
-use crate::instance::Protocol;
+use crate::instance::{AlibabaVersion, Hosted, Protocol};
 use crate::name::Name;
 use crate::network::{InstanceRoute, MAXIMUM_NETWORKS, Network, NetworkSpec};
 use crate::outcome::{Limit, Outcome, Refusal};
@@ -23,6 +23,25 @@ impl State {
     #[must_use]
     pub fn uses_grpc(&self, instance: &Name) -> bool {
         self.instances.get(instance).is_some_and(|instance| instance.spec.protocol == Protocol::Grpc)
+    }
+
+    /// What the customer has named at an instance that serves only producers and consumers.
+    #[must_use]
+    pub fn hosted(&self, instance: &Name) -> Option<&Hosted> {
+        self.instances.get(instance)?.spec.extensions.hosted.as_ref()
+    }
+
+    /// The same, unless the API of a vendor lists and creates topics and groups there.
+    #[must_use]
+    pub fn named_only(&self, instance: &Name) -> Option<&Hosted> {
+        self.instances.get(instance)?.spec.named_only()
+    }
+
+    /// True if topics of the instance can be closed to producers.
+    #[must_use]
+    pub fn can_close(&self, instance: &Name) -> bool {
+        let alibaba = self.instances.get(instance).and_then(|instance| instance.spec.extensions.alibaba.as_ref());
+        self.hosted(instance).is_none() || alibaba.is_some_and(|alibaba| alibaba.version() == AlibabaVersion::Four)
     }
 
     /// Increases whenever existing connections to an instance have to be replaced, because the instance changed, or

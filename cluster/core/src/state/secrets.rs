@@ -6,15 +6,17 @@ use std::sync::Arc;
 use super::{State, expect_version};
 use crate::command::ResealedSecret;
 use crate::ids::{NodeId, SealingKeyId};
-use crate::instance::{CredentialReferences, CredentialSource, SecretReference};
+use crate::instance::{CredentialReferences, CredentialSource, Instance, SecretReference};
 use crate::outcome::{Outcome, Refusal};
 
 impl State {
     /// All encrypted secrets: credentials of instances, passwords of proxies, access keys of users, and those of buses.
     pub fn sealed_secrets(&self) -> impl Iterator<Item = &[u8]> {
-        let credentials = self.instances.values().filter_map(|instance| instance.spec.credentials.as_ref());
+        let credentials = self.instances.values().flat_map(|Instance { spec, .. }| {
+            let account = spec.extensions.alibaba.as_ref().and_then(|alibaba| alibaba.account.as_ref());
+            spec.credentials.as_ref().and_then(CredentialSource::parts).into_iter().chain(account)
+        });
         let references = credentials
-            .filter_map(CredentialSource::parts)
             .flat_map(|CredentialReferences { access_key, secret, security_token }| {
                 [Some(access_key), Some(secret), security_token.as_ref()]
             })
@@ -50,12 +52,13 @@ impl State {
                 *sealed = after.to_vec();
             }
         };
-        let credentials = self.instances.values_mut().filter_map(|instance| instance.spec.credentials.as_mut());
-        let parts = credentials.filter_map(CredentialSource::parts_mut).flat_map(
-            |CredentialReferences { access_key, secret, security_token }| {
-                [Some(access_key), Some(secret), security_token.as_mut()]
-            },
-        );
+        let credentials = self.instances.values_mut().flat_map(|Instance { spec, .. }| {
+            let account = spec.extensions.alibaba.as_mut().and_then(|alibaba| alibaba.account.as_mut());
+            spec.credentials.as_mut().and_then(CredentialSource::parts_mut).into_iter().chain(account)
+        });
+        let parts = credentials.flat_map(|CredentialReferences { access_key, secret, security_token }| {
+            [Some(access_key), Some(secret), security_token.as_mut()]
+        });
         let passwords = self.networks.values_mut().flat_map(|network| network.spec.passwords_mut());
         for reference in parts.flatten().chain(passwords) {
             if let SecretReference::Sealed(sealed) = reference {
@@ -67,5 +70,25 @@ impl State {
         }
         Arc::make_mut(&mut self.catalog).reseal(replace);
         Outcome::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{InstanceIdentity, Timestamp};
+    use crate::instance::{Alibaba, InstanceSpec};
+    use crate::name::Name;
+
+    #[test]
+    fn the_user_of_a_cloud_instance_is_sealed_again() {
+        let [access_key, secret] = [1, 2].map(|byte| SecretReference::Sealed(vec![byte]));
+        let account = Some(CredentialReferences { access_key, secret, security_token: None });
+        let (name, mut state) = (Name::new("cloud").unwrap(), State::default());
+        let mut spec = InstanceSpec::new(name.clone(), name.clone(), Vec::new());
+        spec.extensions.alibaba = Some(Alibaba { id: "rmq-1".to_owned(), endpoint: String::new(), account });
+        state.instances.insert(name, Instance::new(spec, InstanceIdentity(1), 0, Timestamp(0)));
+        state.reseal(&[ResealedSecret { before: vec![2], after: vec![3] }]);
+        assert_eq!(Vec::from_iter(state.sealed_secrets()), [[1], [3]]);
     }
 }

@@ -18,6 +18,7 @@ export default async function show(page) {
     code(rocketmq.name_servers.join(", ")),
     aside(
       format.joined(
+        rocketmq.alibaba?.instance_id ?? (rocketmq.hosted && t("hosted")),
         rocketmq.protocol === "grpc" && "gRPC",
         rocketmq.tls && "TLS",
         (rocketmq.access_key || rocketmq.credentials) && t("with credentials"),
@@ -72,10 +73,23 @@ export default async function show(page) {
 }
 
 async function test(name) {
-  const { passed, findings: found } = await send({ method: "POST", to: path`/v1/instances/${name}:test` });
+  const {
+    passed,
+    findings: found,
+    capabilities,
+  } = await send({ method: "POST", to: path`/v1/instances/${name}:test` });
+  const limits = capabilities.filter(({ verdict }) => verdict === "failed");
   return [
     notice(passed ? "ok" : "failed", passed ? t("{} passed the test.", name) : t("{} failed the test.", name)),
     findings(found),
+    limits.length > 0 && [
+      el("p", {}, t("Causeway has fewer rights there than an administrator:")),
+      el(
+        "ul",
+        {},
+        limits.map(({ consequence }) => el("li", {}, consequence)),
+      ),
+    ],
   ];
 }
 
@@ -104,7 +118,9 @@ async function edit(name) {
     written: secretInput,
     ...rest,
   });
-  const hasTls = (value) => value.rocketmq.tls?.certificate_authority_file;
+  const hasTls = (value) => value.rocketmq?.tls?.certificate_authority_file;
+  const hasId = (value) => value.rocketmq?.alibaba?.instance_id;
+  const needsNames = (value) => value.rocketmq?.hosted?.own_group && !hasId(value);
   change({
     title: existing ? t("Edit instance {}", name) : t("Add instance"),
     confirm: existing ? t("Save") : t("Add instance"),
@@ -122,9 +138,14 @@ async function edit(name) {
         path: "rocketmq.name_servers",
         label: t("Name servers"),
         kind: "list",
-        required: true,
         example: "10.0.0.5:9876, 10.0.0.6:9876",
         hint: t("Or the address of a proxy. If you are not sure what it is, probe it."),
+      },
+      {
+        path: "rocketmq.alibaba.instance_id",
+        label: t("Or the id of an instance of Alibaba Cloud"),
+        example: "rmq-cn-abc123",
+        hint: t("With the region of the cloud, and the AccessKey of its account."),
       },
       secret("access_key", t("Access key"), { hint: t("Only if the instance has access control.") }),
       secret("secret", t("Secret key"), { hint: t("It is sealed and never shown. Or write env:NAME or file:/path.") }),
@@ -138,6 +159,20 @@ async function edit(name) {
           ["grpc", "gRPC"],
         ],
         more: true,
+      },
+      { path: "rocketmq.alibaba.endpoint", label: t("Address of the management API"), when: hasId },
+      {
+        path: "rocketmq.hosted.own_group",
+        label: t("For a hosted instance: consumer group of Causeway"),
+        example: "GID_causeway",
+      },
+      { path: "rocketmq.hosted.topics", label: t("Its topics"), kind: "list", when: needsNames },
+      {
+        path: "rocketmq.hosted.groups",
+        label: t("Its consumer groups"),
+        kind: "list",
+        example: "GID_billing:orders",
+        when: needsNames,
       },
       { path: "rocketmq.cluster", label: t("Cluster, if the name servers know several"), more: true },
       {

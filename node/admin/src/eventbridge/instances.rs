@@ -1,8 +1,8 @@
 //! Finds the registered instance for an end of an event streaming.
 //!
-//! `InstanceId` is the name of a registered instance. Without it, the instance is found by the name servers in
-//! `InstanceEndpoint`. If it is not registered, it is registered with the credentials in the request, provided that the
-//! user has the permission.
+//! `InstanceId` is the name of a registered instance, or its id at Alibaba Cloud. Without it, the instance is found by
+//! the name servers in `InstanceEndpoint`. If it is not registered, it is registered with the credentials in the
+//! request, provided that the user has the permission.
 
 use std::collections::BTreeSet;
 
@@ -130,6 +130,8 @@ impl End {
         let servers = self.name_servers()?;
         if let Some(id) = filled(self.id.as_ref()) {
             let known = Name::new(id).ok().and_then(|name| view.instances.get(&name));
+            let has_id = |known: &&Instance| known.spec.extensions.alibaba.as_ref().is_some_and(|own| own.id == id);
+            let known = known.or_else(|| view.instances.values().find(has_id));
             let instance = known.ok_or_else(|| {
                 let why = format!("no instance {id} is registered; register it with: causeway instance add {id}");
                 self.fault("InstanceId", &why)
@@ -259,6 +261,8 @@ impl End {
                 protocol: Protocol::Remoting,
                 administration: Vec::new(),
                 cluster: None,
+                hosted: None,
+                alibaba: None,
                 access_key: secret(&self.user),
                 secret: secret(&self.password),
                 security_token: None,

@@ -113,8 +113,8 @@ impl Found {
         if serves(Server::RemotingProxy) {
             return format!(
                 "Copies keep every field, queue and order, each message once. Proxies do nothing for administrators: \
-                 topics have to exist at a target, and links need the name servers of the brokers as --admin-name-server. \
-                 Register it: {}",
+                 topics have to exist at a target, and links need the name servers of the brokers as --admin-name-server, \
+                 or at a vendor a consumer group for Causeway as --own-group. Register it: {}",
                 add(address)
             );
         }

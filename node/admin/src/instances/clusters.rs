@@ -46,7 +46,7 @@ pub(crate) async fn finding(instances: &Arc<ClientPool>, spec: &InstanceSpec) ->
 }
 
 async fn fault(instances: &Arc<ClientPool>, spec: &InstanceSpec) -> Option<String> {
-    if spec.protocol == Protocol::Grpc {
+    if spec.protocol == Protocol::Grpc || spec.extensions.hosted.is_some() {
         return None;
     }
     let clusters = tokio::time::timeout(TIMEOUT, registered(instances, spec)).await.ok()??;

@@ -1,4 +1,4 @@
-//! Tests an instance: servers, permissions, limits and clocks. Changes nothing there.
+//! Tests an instance: servers, permissions, limits and clocks. Changes nothing there, except for a round trip.
 //!
 //! A test uses its own connections, so that it does not affect those used for copying, and resolves secrets again.
 //! Rights are checked with requests that brokers cannot execute.
@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use causeway_api::error::ErrorBody;
-use causeway_api::instance::{BrokerFacts, Finding, FindingKind, InstanceTest, Verdict};
+use causeway_api::instance::{BrokerFacts, Finding, FindingKind, InstanceTest, TestQuery, TriedCapability, Verdict};
 use causeway_core::instance::{InstanceSpec, Protocol};
 use causeway_dr::text::counted;
 use causeway_replication::request_error::code_of;
 use causeway_replication::{namespace, topic_name};
-use causeway_rocketmq::{BrokerInfo, Class, Client, ClientSettings, PullRequest, Queue, ServerKind};
+use causeway_rocketmq::{BrokerInfo, Class, Client, ClientSettings, ServerKind};
 use causeway_rocketmq_grpc::ProxySettings;
 use causeway_runtime::connections;
 use causeway_runtime::connections::grpc::{proxy_settings, route_of};
@@ -20,7 +20,8 @@ use causeway_runtime::connections::{CONSUMER_GROUP, ClientPool, ReadFrom};
 use causeway_runtime::rights::{CREATION, SOURCE, TARGET};
 use futures::future::join_all;
 
-use crate::instances::{broker_probe, clusters, rights};
+use crate::instances::capabilities::{self, Clients, read_nothing};
+use crate::instances::{broker_probe, clusters, hosted, rights};
 
 /// Maximum duration of a test. After it, the results so far are returned.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -32,29 +33,33 @@ pub(crate) const MAXIMUM_BROKERS: usize = 32;
 type Included<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 
 pub async fn test(instances: &Arc<ClientPool>, spec: &InstanceSpec, topic: Option<&str>) -> InstanceTest {
-    test_within(instances, spec, topic, &|_| true).await
+    test_within(instances, spec, &TestQuery { topic: topic.map(str::to_owned), round_trip: false }, &|_| true).await
 }
 
 /// Without a topic, tries permissions on any that is included.
 pub(crate) async fn test_within(
     instances: &Arc<ClientPool>,
     spec: &InstanceSpec,
-    topic: Option<&str>,
+    query: &TestQuery,
     is_included: Included<'_>,
 ) -> InstanceTest {
     let begun = Instant::now();
     let mut found = Found::default();
-    if tokio::time::timeout(TEST_TIMEOUT, look(instances, spec, (topic, is_included), &mut found)).await.is_err() {
+    if tokio::time::timeout(TEST_TIMEOUT, Box::pin(look(instances, spec, (query, is_included), &mut found)))
+        .await
+        .is_err()
+    {
         let message = format!("ended after {} s; what has no row here was not tested", TEST_TIMEOUT.as_secs());
         found.findings.push(row(FindingKind::Reachable, "whole test", Verdict::Failed, message));
     }
-    let Found { brokers, findings } = found;
+    let Found { brokers, findings, capabilities } = found;
     InstanceTest {
         instance: spec.name.clone(),
         passed: findings.iter().all(|finding| finding.verdict != Verdict::Failed),
         took_seconds: begun.elapsed().as_secs_f64(),
         brokers,
         findings,
+        capabilities,
     }
 }
 
@@ -63,14 +68,16 @@ pub(crate) async fn test_within(
 pub struct Found {
     brokers: Vec<BrokerFacts>,
     pub findings: Vec<Finding>,
+    capabilities: Vec<TriedCapability>,
 }
 
 async fn look(
     instances: &Arc<ClientPool>,
     spec: &InstanceSpec,
-    (topic, is_included): (Option<&str>, Included<'_>),
+    (query, is_included): (&TestQuery, Included<'_>),
     found: &mut Found,
 ) {
+    let topic = query.topic.as_deref();
     if spec.protocol == Protocol::Grpc {
         return found.findings.extend(proxies(instances, spec, topic).await);
     }
@@ -86,7 +93,12 @@ async fn look(
     found.findings.extend(servers(instances, spec, Role::Serves).await);
     found.findings.extend(servers(instances, spec, Role::Administers).await);
     found.findings.extend(clusters::finding(instances, spec).await);
+    if let Some(named) = &spec.extensions.hosted {
+        found.findings.extend(hosted::findings(&client, (spec, named), is_included).await);
+    }
     let brokers = match client.brokers().await {
+        // They tell nothing about themselves.
+        Ok(_) if client.is_hosted() => Ok(Vec::new()),
         Err(error) if error.class() == Some(Class::NotSupported) => Ok(Vec::new()),
         reported => reported,
     };
@@ -96,7 +108,13 @@ async fn look(
             found.brokers.extend(facts);
             found.findings.extend(findings);
         }
-        found.findings.extend(permissions(&client, topic.as_deref(), is_included).await);
+        let (findings, topic) = permissions(&client, topic.as_deref(), is_included).await;
+        found.findings.extend(findings);
+        if let Ok(plain) = client_of(instances, not_hosted(spec)).await {
+            let clients = Clients { own: &client, plain: &plain };
+            found.capabilities = capabilities::try_all(&clients, topic.as_deref(), query.round_trip).await;
+            plain.close().await;
+        }
     }
     client.close().await;
 }
@@ -185,7 +203,7 @@ async fn servers(instances: &Arc<ClientPool>, spec: &InstanceSpec, role: Role) -
     };
     let ask = |address: &String| {
         let name_servers = vec![address.clone()];
-        let alone = InstanceSpec { name_servers, administration: Vec::new(), cluster: None, ..spec.clone() };
+        let alone = InstanceSpec { name_servers, administration: Vec::new(), cluster: None, ..not_hosted(spec) };
         async move {
             let client = client_of(instances, alone).await.ok()?;
             let reported = match client.brokers().await {
@@ -202,7 +220,7 @@ async fn servers(instances: &Arc<ClientPool>, spec: &InstanceSpec, role: Role) -
     };
     let answers = join_all(addresses.iter().map(ask)).await;
     let any = answers.iter().flatten().any(Result::is_ok);
-    let has_administration = !spec.administration.is_empty();
+    let has_administration = !spec.administration.is_empty() || spec.extensions.hosted.is_some();
     let pairs = addresses.iter().zip(answers);
     pairs.filter_map(|(address, answer)| Some(server(address, role, has_administration, answer?, any))).collect()
 }
@@ -224,8 +242,8 @@ fn server(
             }
             Role::Serves if has_administration => row(kind, subject, Verdict::Ok, "answers as a proxy"),
             Role::Serves => {
-                let message =
-                    "answers as a proxy: topics have to exist at a target, and links need --admin-name-server";
+                let message = "answers as a proxy: topics have to exist at a target, and links need --admin-name-server \
+                               or --own-group";
                 row(kind, subject, Verdict::Ok, message)
             }
         },
@@ -248,24 +266,40 @@ fn server(
     Finding { name_server: Some(address.to_string()), ..finding }
 }
 
-async fn permissions(client: &Client, wanted: Option<&str>, is_included: Included<'_>) -> Vec<Finding> {
+/// The instance for a client that also tries the requests of administrators.
+fn not_hosted(spec: &InstanceSpec) -> InstanceSpec {
+    let mut spec = spec.clone();
+    spec.extensions.hosted = None;
+    spec
+}
+
+/// Also returns the topic that they were tried on.
+async fn permissions(
+    client: &Client,
+    wanted: Option<&str>,
+    is_included: Included<'_>,
+) -> (Vec<Finding>, Option<String>) {
     let kind = FindingKind::Permitted;
     let mut rows = Vec::new();
     let topics = client.topics().await;
-    rows.push(match &topics {
+    let listing = match &topics {
         Ok(topics) => {
             row(kind, "list topics", Verdict::Ok, format!("the name servers list {}", counted(topics.len(), "topic")))
         }
         Err(error) => failure(kind, "list topics", Verdict::Warning, error),
-    });
+    };
+    rows.extend((!client.is_hosted()).then_some(listing));
     let is_fit = |topic: &&String| topic_name::is_ordinary(topic) && is_included(topic);
     let ordinary = || topics.iter().flatten().find(is_fit).cloned();
-    match wanted.map(str::to_owned).or_else(ordinary) {
+    let tried = wanted.map(str::to_owned).or_else(ordinary);
+    match &tried {
         Some(topic) => {
             // The user may have rights on other topics only.
-            let denied = if wanted.is_some() { Verdict::Failed } else { Verdict::Warning };
-            rows.extend(topic_permissions(client, &topic, denied).await);
-            rows.extend(uses(client, &topic, denied).await);
+            let denied = if wanted.is_some() || client.is_hosted() { Verdict::Failed } else { Verdict::Warning };
+            rows.extend(topic_permissions(client, topic, denied).await);
+            if !client.is_hosted() {
+                rows.extend(uses(client, topic, denied).await);
+            }
         }
         None => {
             // Proxies verify credentials before they look up the topic.
@@ -279,7 +313,7 @@ async fn permissions(client: &Client, wanted: Option<&str>, is_included: Include
             rows.extend(["read topics", "read groups"].map(|subject| row(kind, subject, Verdict::Unknown, message)));
         }
     }
-    rows
+    (rows, tried)
 }
 
 async fn topic_permissions(client: &Client, topic: &str, denied: Verdict) -> Vec<Finding> {
@@ -299,7 +333,7 @@ async fn topic_permissions(client: &Client, topic: &str, denied: Verdict) -> Vec
             failure(kind, format!("read topic {topic}"), verdict, &error)
         }
     };
-    let groups = match client.group_offset(&queue, CONSUMER_GROUP).await {
+    let groups = match client.group_offset(&queue, client.own_group()).await {
         Ok(_) => row(kind, "read groups", Verdict::Ok, "offsets of consumer groups can be read"),
         Err(error) => failure(kind, "read groups", Verdict::Warning, &error),
     };
@@ -328,12 +362,6 @@ async fn uses(client: &Client, topic: &str, denied: Verdict) -> Vec<Finding> {
         });
     }
     rows
-}
-
-/// Reads at the end of a queue, so that no message is transferred.
-async fn read_nothing(client: &Client, queue: &Queue) -> Result<(), causeway_rocketmq::Error> {
-    let offset = client.maximum_offset(queue).await?;
-    client.pull(queue, &PullRequest { offset, maximum_messages: 1, wait: Duration::ZERO }).await.map(drop)
 }
 
 /// Finding without a documentation page.

@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// [`Error::Invalid`] with the release of a broker that is too old.
 pub(crate) async fn expect_supported(instances: &Arc<ClientPool>, spec: &InstanceSpec) -> Result<(), Error> {
-    if spec.protocol == Protocol::Grpc {
+    if spec.protocol == Protocol::Grpc || spec.extensions.hosted.is_some() {
         return Ok(());
     }
     let Ok(client) = client_of(instances, spec.clone()).await else { return Ok(()) };

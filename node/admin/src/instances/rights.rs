@@ -17,6 +17,9 @@ use crate::instances::probe::{MAXIMUM_BROKERS, failure, row};
 /// # Errors
 /// [`Failure`] if no broker tells, as behind a proxy, or if a broker does not know the user.
 pub(crate) async fn missing(client: &Client, rights: &[Right]) -> Result<Option<String>, Failure> {
+    if client.is_hosted() {
+        return Err(Failure::Unsupported { feature: "checking rights at a hosted instance".to_owned() });
+    }
     let masters = client.brokers().await?.into_iter().filter(|broker| broker.master.is_some());
     let masters: Vec<Arc<str>> = masters.map(|broker| broker.name).take(MAXIMUM_BROKERS).collect();
     if masters.is_empty() {

@@ -74,6 +74,10 @@ async fn start(
     let mut places: BTreeMap<&Name, (Grounds, Vec<&String>)> = BTreeMap::new();
     for group in groups.iter().filter(sound) {
         let instance = instance_of(link, group);
+        if view.hosted(instance).is_some() {
+            let why = format!("{instance} is hosted, and Causeway could not delete the group of a drill there");
+            return Err(Error::field(ErrorCode::Unsupported, "groups", why));
+        }
         if !places.contains_key(instance) {
             let grounds =
                 within_time(async { Ok(Grounds::look(&app.context.instances, &view, link, instance).await?) });

@@ -15,11 +15,12 @@ use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use causeway_dr::topics::is_of_brokers;
+use causeway_replication::namespace;
 use causeway_replication::queue_mapping::{partition_count, queues_wanted};
 use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{
-    BrokerInfo, BrokerLimits, BrokerTopic, Client, Error as Failure, Pull, PullRequest, Queue, Right, Route,
+    BrokerInfo, BrokerLimits, BrokerTopic, Class, Client, Error as Failure, Pull, PullRequest, Queue, Right, Route,
 };
 use causeway_runtime::application_groups::of_applications;
 use causeway_runtime::connections::reached_by;
@@ -71,12 +72,11 @@ async fn ask(context: &AdminContext, spec: &StreamSpec) -> Result<StreamPlan, Er
         Ok::<_, Error>(reached_by(&clusters::with_cluster(instance), way.network).into_owned())
     };
     let (from, to) = (settings(spec.source_route())?, settings(spec.target_route())?);
-    let is_one_network = from.network == to.network;
     let unclear =
         [clusters::finding(&context.instances, &from).await, clusters::finding(&context.instances, &to).await];
-    let source = connect(context, from).await?;
-    let target = connect(context, to).await?;
-    let mut planned = both(&source, &target, spec, is_one_network).await;
+    let source = connect(context, from.clone()).await?;
+    let target = connect(context, to.clone()).await?;
+    let mut planned = both(&source, &target, spec, [&from, &to]).await;
     if let Ok(plan) = &mut planned {
         plan.findings.extend(open_group(context, &view, spec).await);
         plan.findings.extend(unclear.into_iter().flatten());
@@ -92,8 +92,13 @@ pub(crate) async fn connect(context: &AdminContext, instance: InstanceSpec) -> R
     Ok(client_of(&context.instances, instance).await.map_err(RequestError::from)?)
 }
 
-async fn both(source: &Client, target: &Client, spec: &StreamSpec, is_one_network: bool) -> Result<StreamPlan, Error> {
-    let mut findings = Vec::new();
+async fn both(
+    source: &Client,
+    target: &Client,
+    spec: &StreamSpec,
+    [from, to]: [&InstanceSpec; 2],
+) -> Result<StreamPlan, Error> {
+    let (mut findings, is_one_network) = (Vec::new(), from.network == to.network);
     let route = route_of(source, &spec.source).await?;
     let would_copy = match &route {
         Some(route) => copy(source, route, spec.start).await,
@@ -102,8 +107,13 @@ async fn both(source: &Client, target: &Client, spec: &StreamSpec, is_one_networ
             CopyPlan { queues: Vec::new(), retained_messages: None, retained_since: None, messages_to_copy: None }
         }
     };
-    let masters = target.brokers().await.map_err(|error| unreachable(&spec.target.instance, &error))?;
-    let masters = masters.iter().filter(|broker| broker.master.is_some()).count();
+    let masters = match target.brokers().await {
+        Ok(listed) if !target.is_hosted() => Some(listed.iter().filter(|broker| broker.master.is_some()).count()),
+        Err(error) if error.class() != Some(Class::NotSupported) => {
+            return Err(unreachable(&spec.target.instance, &error));
+        }
+        _ => None,
+    };
     let sources = would_copy.queues.len();
     let source_topic = match &route {
         Some(_) => supported("source.topic", source, &spec.source, &mut findings).await,
@@ -118,7 +128,21 @@ async fn both(source: &Client, target: &Client, spec: &StreamSpec, is_one_networ
             present = Some((named(existing.writable_queues()), topic));
             (None, existing.writable_queues().len())
         }
+        None if target.is_managed() => {
+            let (instance, topic) = (&spec.target.instance, namespace::bare(to, &spec.target.topic));
+            let why = format!("topic {topic} would be created at {instance}, which can cost money");
+            findings.push(row(FindingKind::Topic, "target.topic", Verdict::Warning, why));
+            (Some(TopicPlan { instance: instance.clone(), topic, queues: None }), sources)
+        }
+        None if masters.is_none() => {
+            let (instance, topic) = (&spec.target.instance, namespace::bare(to, &spec.target.topic));
+            let why =
+                format!("topic {topic} does not exist at {instance}, where Causeway creates none: create it there");
+            findings.push(unsupported("target.topic", &spec.target, why));
+            (None, sources)
+        }
         None => {
+            let masters = masters.unwrap_or_default();
             let each = queues_of_copy(&source_topic, queues_wanted(spec.mapping, sources), masters);
             let Endpoint { instance, topic } = spec.target.clone();
             let places = usize::try_from(each).unwrap_or(usize::MAX).saturating_mul(masters.max(1));
@@ -269,7 +293,7 @@ async fn missing(source: &Client, end: &Endpoint) -> Finding {
 /// tell.
 async fn supported(field: &str, client: &Client, end: &Endpoint, findings: &mut Vec<Finding>) -> Vec<BrokerTopic> {
     match expect_supported(client, end).await {
-        Ok(known) if !known.is_empty() => return known,
+        Ok(known) if !known.is_empty() && !client.is_hosted() => return known,
         Err(RequestError { code: ErrorCode::Unsupported, why }) => findings.push(unsupported(field, end, why)),
         _ => {
             let message =

@@ -69,6 +69,7 @@ pub fn link(request: &CreateLink, view: &State, now: Timestamp) -> Result<LinkSp
     rate_limit(&mut faults, request);
     let ends = source.zip(target).map(|(source, target)| [source, target]);
     let spec = name.zip(ends).map(|(name, ends)| request.clone().into_spec(name, ends, policies));
+    spec.iter().for_each(|spec| super::hosted::link(&mut faults, view, spec));
     faults.end(spec)
 }
 

@@ -20,7 +20,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         users.failure().cloned().map(Finding::UsersUnknown),
     ];
     if let Some(proof) = proof.known() {
-        let is_closed = facts.link.is_closed(facts.link.standby());
+        let is_closed = facts.link.is_closed(facts.link.standby()) && facts.asker.whole.can_close(facts.link.standby());
         let is_empty = proof.probed == 0 && proof.obstacles().is_empty() && proof.warnings.is_empty();
         found.extend([
             any(proof.problems.clone(), |problems| match problems.len() {

@@ -151,6 +151,7 @@ table! {
         [refuse  refuse  warn    refuse  -     ] StandbyLacksTopics(Vec<String>)
         [refuse  refuse  warn    warn    -     ] StandbyUnknown(RequestError)
         [warn    warn    -       -       -     ] StandbyOpen(Vec<String>)
+        [warn    warn    warn    refuse  -     ] CannotClose(Vec<Name>)
         [warn    warn    warn    warn    -     ] StandbyRisks(Vec<String>)
         [warn    warn    warn    warn    -     ] StandbyEmpty
     }
@@ -174,6 +175,7 @@ table! {
         [warn    force   warn    warn    refuse] SkipsUnknown(RequestError)
         [-       warn    warn    warn    -     ] SkipsUncounted(Streams)
         [warn    warn    warn    warn    -     ] NoGroups
+        [warn    warn    warn    warn    -     ] GroupsUnlisted
         [warn    warn    warn    warn    -     ] GroupsNotSynced(Vec<String>)
         [warn    warn    warn    warn    -     ] GroupsAtStandby(Vec<String>)
     }

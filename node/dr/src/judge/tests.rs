@@ -223,6 +223,10 @@ fn each_fact_is_one_finding_with_its_verdicts() {
     }
 }
 
+fn host(view: &mut State, at: &str) {
+    view.instances.get_mut(&name(at)).unwrap().spec.extensions.hosted = Some(Default::default());
+}
+
 #[test]
 fn each_state_is_one_finding_with_its_verdicts() {
     type Case = (&'static str, fn(&mut State));
@@ -243,6 +247,8 @@ fn each_state_is_one_finding_with_its_verdicts() {
             let spec = &mut view.streams.get_mut(&name("dr.refunds")).unwrap().spec;
             spec.delivery.dead_letters = Some(spec.target.clone());
         }),
+        ("cannot_close: warn warn warn refuse -", |view| host(view, "hohhot")),
+        ("cannot_close groups_unlisted: warn warn warn refuse -", |view| host(view, "qingdao")),
         ("no_groups: warn warn warn warn -", |view| link(view).spec.groups.include.clear()),
         ("not_rehearsed: warn - - - -", |view| link(view).extensions.moved_at = None),
         ("majority_at_primary: refuse - - - -", |view| place(view, &["qingdao"])),

@@ -111,6 +111,17 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         StandbyOpen(topics) => {
             format!("producers can write to {} at {to}: {}", counted(topics.len(), "topic"), named(topics))
         }
+        CannotClose(instances) => {
+            format!("topics cannot be closed at {}, so producers can always write there", named(instances))
+        }
+        GroupsUnlisted if facts.asker.whole.named_only(from).is_none() => format!(
+            "{from} tells the topics of its groups only every 5 minutes, and groups skip messages that they have \
+             popped and not acknowledged"
+        ),
+        GroupsUnlisted => format!(
+            "{from} lists no groups: only the named ones keep their offsets, and they skip messages that they have \
+             popped and not acknowledged"
+        ),
         StandbyRisks(details) | ClientsAffected(details) | ClientsUnknown(details) => listed(details.clone()),
         StandbyEmpty => format!("no broker of {to} has a topic of the link yet"),
 
@@ -310,6 +321,8 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         CopiesUnknown(at, _) => format!("causeway instance test {at}"),
         CopiesDiffer(streams) => format!("causeway stream verify {}", streams.names.first()?),
         ComparisonInexact(_) => format!("once consumers are past them: causeway link refill {name}"),
+        CannotClose(_) => "stop producers yourself: see the guide \"Hosted RocketMQ\"".to_owned(),
+        GroupsUnlisted => format!("stop consumers before they move, and check them: causeway link groups {name}"),
         StandbyOpen(_) => format!(
             "if you opened them because {from} is lost: causeway link failover {name} --to {to}; otherwise take the \
              write permission from them"
@@ -319,12 +332,18 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         ElectionsUndoMoves(_) => format!("check the topics after each move: causeway link readiness {name}"),
         ReplicasHideMessages(_) => "empty it before it leads: see the guide \"When something stops\"".to_owned(),
         UsersRefused(_) => format!("causeway link sync-settings {name} --with-users"),
+        UsersUnknown(_) if view.hosted(from).or(view.hosted(to)).is_some() => {
+            format!("create the users of applications at {to} yourself")
+        }
         AdminsRefused(_) | UsersUnknown(_) | PasswordsUnknown(_) => format!("causeway link drift {name} --with-users"),
         SkipsNeverCopied(_) | SkipsUncounted(_) => format!("let the group consume them at {from} first"),
         SkipsAhead(counts) => follow_group(&counts.first()?.0),
         GroupsAtStandby(groups) => follow_group(groups.first()?),
         SkipsUnselected(_) => {
             format!("let the group consume them at {from} first, or select it with causeway link update")
+        }
+        SkipsUnsynced(_) | GroupsNotSynced(_) if view.named_only(to).is_some() => {
+            format!("if {to} lacks the group, create it there, and name it with --group; causeway link groups {name}")
         }
         SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) => {
             format!("causeway link groups {name}")

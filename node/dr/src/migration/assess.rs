@@ -55,7 +55,7 @@ pub(super) struct Facts {
 /// [`RequestError`] if one does not list its brokers. Other failures are part of the result.
 pub async fn assess(context: &Context, options: &Options, progress: &Progress) -> Result<Assessment, RequestError> {
     let at = clock::now();
-    let (reader, mut old) = Reader::open(context, &options.old, progress).await?;
+    let (reader, mut old) = Reader::open_old(context, &options.old, progress).await?;
     let mut new = None;
     if let Some(name) = &options.new {
         let (reader, survey) = Reader::open(context, name, progress).await?;
@@ -208,11 +208,16 @@ pub(super) fn report(view: &State, options: &Options, facts: &Facts, at: Timesta
         groups,
         clients: old.clients.clone(),
         users: facts.users.clone(),
-        settings: facts.new.as_ref().map(|new| different_settings(old, new)).unwrap_or_default(),
+        settings: facts
+            .new
+            .as_ref()
+            .filter(|new| !new.is_hosted && !old.is_hosted)
+            .map(|new| different_settings(old, new))
+            .unwrap_or_default(),
         obstacles: obstacles::find(
             facts,
             &topics,
-            &filled(view, options),
+            (&filled(view, options), options.new.as_ref().and_then(|new| Some(&view.instances.get(new)?.spec))),
             load.bytes_per_second() >= options.bytes_per_second,
         ),
         size_bytes: load.bytes,

@@ -34,7 +34,9 @@ impl Reader<'_> {
         if survey.missing.len() == failures {
             survey.drop_deleted_groups(&self.spec.name);
         }
-        self.producers(survey, &mut found).await;
+        if !self.client.is_hosted() {
+            self.producers(survey, &mut found).await;
+        }
         survey.clients = found.0.into_values().collect();
     }
 

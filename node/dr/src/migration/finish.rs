@@ -91,7 +91,7 @@ async fn read(
     facts: &mut Facts,
 ) -> Result<(), RequestError> {
     let reader;
-    (reader, facts.old) = Reader::open(context, &options.old, progress).await?;
+    (reader, facts.old) = Reader::open_old(context, &options.old, progress).await?;
     facts.others = others(&context.cluster.view(), options, &facts.old);
     reader.clients(&mut facts.old).await;
     reader.waiting(&mut facts.old).await;

@@ -1,10 +1,13 @@
 //! Finds what breaks in a migration. Pure.
 
+mod hosted;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_api::clients::ClientKind;
 use causeway_api::migration::ObstacleSeverity::{self, Problem, Warning};
 use causeway_api::migration::{AssessedTopic, Obstacle, ObstacleKind as Kind};
+use causeway_core::instance::InstanceSpec;
 use causeway_replication::message_kinds::{ALLOWS_MIXED, takes};
 use causeway_replication::message_types::{MESSAGE_TYPE, refused};
 use causeway_replication::topic_name::{Access, DEAD_LETTER_PREFIX, check, check_group};
@@ -22,7 +25,7 @@ struct Found(BTreeMap<(ObstacleSeverity, Kind, String, &'static str), BTreeSet<S
 pub(super) fn find(
     facts: &Facts,
     topics: &[AssessedTopic],
-    filled: &BTreeSet<String>,
+    (filled, new): (&BTreeSet<String>, Option<&InstanceSpec>),
     is_too_slow: bool,
 ) -> Vec<Obstacle> {
     let mut found = Found::default();
@@ -32,6 +35,7 @@ pub(super) fn find(
         found.topic(&assessed.name, topic);
         found.at_new(facts, assessed, filled.contains(&assessed.name));
     }
+    new.into_iter().for_each(|new| found.at_hosted(facts, new, topics));
     found.clients(facts);
     found.waiting(&facts.old);
     if is_too_slow {
@@ -96,7 +100,9 @@ impl Found {
             );
         }
         if has_access_control(old) {
-            let (message, advice) = if new.as_ref().is_none_or(has_access_control) {
+            let (message, advice) = if new.as_ref().is_some_and(|new| new.is_hosted) {
+                ("applications need their users and rights at the new instance", "create them there yourself")
+            } else if new.as_ref().is_none_or(has_access_control) {
                 (
                     "applications need their users and rights at the new instance, and brokers from 5.3.3 on do not \
                      check plain_acl.yml",
@@ -164,8 +170,12 @@ impl Found {
             let advice = "find it with `causeway stream list`, and leave the topic out of its wave or use --rename";
             self.add(Problem, Kind::TopicExists, name, message, advice);
         } else if link.is_none() && there.is_some_and(|topic| topic.messages() > 0) {
-            let message =
-                "the topic has messages at the new instance: a link would close it to producers and add copies";
+            let message = match facts.new.as_ref().is_some_and(|new| new.is_hosted) {
+                true => "the topic has messages at the new instance: a link would add copies",
+                false => {
+                    "the topic has messages at the new instance: a link would close it to producers and add copies"
+                }
+            };
             self.add(
                 Problem,
                 Kind::TopicExists,
@@ -174,7 +184,8 @@ impl Found {
                 "delete it there, or copy to another name with --rename",
             );
         }
-        let Some(needed) = needed_type.as_deref().filter(|_| may_have_proxies(facts)) else { return };
+        let shows_types = facts.new.as_ref().is_none_or(|new| !new.is_hosted);
+        let Some(needed) = needed_type.as_deref().filter(|_| may_have_proxies(facts) && shows_types) else { return };
         let kinds = facts.kinds(name);
         let fits = |topic: &Topic| {
             let mut types = topic.settings.values().map(|settings| settings.attributes.get(MESSAGE_TYPE));

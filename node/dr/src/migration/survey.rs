@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use causeway_api::migration::AssessedClient;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::instance::InstanceSpec;
+use causeway_core::instance::{Hosted, InstanceSpec};
 use causeway_core::name::Name;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::topic_name::{DEAD_LETTER_PREFIX, RETRY_PREFIX, is_system};
 use causeway_replication::{clock, namespace};
-use causeway_rocketmq::{BrokerSettings, Client, Error, Queue, QueueExtent, Release, TopicSettings, Undelivered};
+use causeway_rocketmq::{
+    BrokerSettings, Class, Client, Error, Queue, QueueExtent, Release, TopicSettings, Undelivered,
+};
 use causeway_runtime::connections::Purpose;
 use causeway_runtime::group_names::is_reserved;
 
@@ -40,6 +42,8 @@ pub(super) const POPS_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
+    /// True if it has only the named topics and groups, and no settings.
+    pub is_hosted: bool,
     /// Those that have answered.
     pub brokers: BTreeMap<Arc<str>, Broker>,
     /// Brokers without a master, and known ones that the name servers no longer list.
@@ -193,12 +197,22 @@ impl<'a> Reader<'a> {
         let gone = || RequestError::new(ErrorCode::NoSuchInstance, format!("there is no instance {name}"));
         let instance = context.cluster.view().instances.get(name).cloned().ok_or_else(gone)?;
         let client = context.instances.connect(name, Purpose::Lookup).await?.administration().clone();
-        let listed = client.brokers().await.map_err(|error| RequestError::at(name, &error))?;
+        let mut survey = Survey { is_hosted: client.is_hosted(), ..Survey::default() };
+        let listed = match client.brokers().await {
+            Err(Error::NotNamed(_)) => Vec::new(),
+            Err(error) if error.class() == Some(Class::NotSupported) => {
+                let why = format!(
+                    "{name} lists no topics; name them: causeway instance change {name} --own-group GROUP --topic TOPIC \
+                     --group GROUP"
+                );
+                return Err(RequestError::new(ErrorCode::Unsupported, why));
+            }
+            listed => listed.map_err(|error| RequestError::at(name, &error))?,
+        };
         let masters: Vec<_> = listed.iter().filter(|info| info.master.is_some()).map(|info| &info.name).collect();
-        if masters.is_empty() {
+        if masters.is_empty() && !client.is_hosted() {
             return Err(RequestError::new(ErrorCode::Unreachable, format!("no broker of {name} has its master")));
         }
-        let mut survey = Survey::default();
         survey.absent.extend(listed.iter().map(|info| info.name.to_string()).chain(instance.brokers.keys().cloned()));
         let mut of_brokers = survey.absent.clone();
         of_brokers.extend(listed.iter().map(|info| info.cluster.clone()));
@@ -214,10 +228,19 @@ impl<'a> Reader<'a> {
                 Err(why) => _ = survey.too_old.insert(broker.to_string(), why),
             }
         }
-        for (broker, _) in survey.brokers.iter().filter(|(_, broker)| broker.settings.is_empty()) {
+        for (broker, _) in survey.brokers.iter().filter(|(_, broker)| broker.settings.is_empty() && !survey.is_hosted) {
             survey.missing.insert(format!("broker {broker} of {name} does not tell its configuration"));
         }
         reader.tables(&mut survey, &of_brokers).await;
+        if let Some(hosted) = &instance.spec.extensions.hosted {
+            survey.groups.remove(&hosted.own_group);
+            let unnamed = format!("topics and groups that {name} does not name: it is hosted, and lists none");
+            survey.uncovered.extend(instance.spec.named_only().map(|_| unnamed));
+            survey.uncovered.extend([
+                format!("delayed messages, open transactions, retries and dead letters: {name} does not show them"),
+                format!("idle producers, users and settings: {name} does not show them"),
+            ]);
+        }
         Ok((reader, survey))
     }
 
@@ -228,6 +251,27 @@ impl<'a> Reader<'a> {
             settings: self.client.broker_settings(broker, &names).await?.unwrap_or_default(),
             ahead: self.client.clock_ahead(broker).await?,
         })
+    }
+
+    /// Opens the instance that applications leave. At a hosted one, a topic without a route may be at a broker that is
+    /// away.
+    pub(super) async fn open_old(
+        context: &Context,
+        name: &Name,
+        progress: &'a Progress,
+    ) -> Result<(Self, Survey), RequestError> {
+        let (reader, mut survey) = Self::open(context, name, progress).await?;
+        if let Some(Hosted { topics, .. }) = reader.spec.named_only() {
+            if topics.is_empty() {
+                let why = format!(
+                    "{name} is hosted and lists no topics; name them: causeway instance change {name} --topic TOPIC"
+                );
+                return Err(RequestError::new(ErrorCode::InvalidRequest, why));
+            }
+            let gone = topics.iter().filter(|topic| !survey.topics.contains_key(*topic));
+            survey.missing.extend(gone.map(|topic| format!("topic {topic} of {name} has no route")));
+        }
+        Ok((reader, survey))
     }
 
     /// A name without the namespace; none if it is in another.
@@ -293,6 +337,9 @@ impl<'a> Reader<'a> {
     /// Reads open transactions and then delayed messages, the order in which a message can pass them.
     pub(super) async fn waiting(&self, survey: &mut Survey) {
         let (client, name) = (&self.client, &self.spec.name);
+        if client.is_hosted() {
+            return;
+        }
         for (broker, Broker { settings, .. }) in &survey.brokers {
             for key in ROCKSDB_STATE.into_iter().filter(|key| settings.get(key).is_some_and(|value| value == "true")) {
                 survey.unread_transactions.insert(format!(

@@ -64,7 +64,10 @@ pub(super) fn in_use(view: &State, Options { old, links, .. }: &Options, facts: 
         }
     }
     let of_buses = bus_topics::at(view, old).into_iter().map(|topic| namespace::shown(view, old.as_str(), &topic));
-    for topic in of_buses.filter(|topic| facts.old.topics.contains_key(topic) && facts.includes_topic(topic)) {
+    // Buses need no names at a hosted instance.
+    let may_exist =
+        |topic: &String| facts.old.topics.contains_key(topic) || links.is_empty() && view.named_only(old).is_some();
+    for topic in of_buses.filter(|topic| may_exist(topic) && facts.includes_topic(topic)) {
         let message = format!("an event bus uses topic {topic} at {old}");
         found.push(Remainder { topic: Some(topic), ..remainder(Kind::Client, message, "move or delete that bus") });
     }

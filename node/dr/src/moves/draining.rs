@@ -80,10 +80,13 @@ pub(super) async fn drain(
     let mut ends = ends.buffered(ENDS_CONCURRENCY).try_collect().await?;
     let known = arrivals.as_ref().filter(|arrivals| arrivals.step == operation.since);
     keep_first_ends(&mut ends, known, &parts, &bus_topics::written_at(view, from));
-    if let Some(known) =
-        arrivals.as_mut().filter(|known| known.step == operation.since && known.is_listening(operation))
-    {
+    if let Some(known) = arrivals.as_mut().filter(|known| {
+        known.step == operation.since && (known.is_listening(operation) || !client.can_close() && !known.is_over)
+    }) {
         pass_deliveries(&client, &parts, &ends, &mut known.ends).await;
+    }
+    if !client.can_close() {
+        expect_quiet(operation, from, &ends, arrivals)?;
     }
     expect_drained(operation, from, &parts, ends, arrivals)?;
     // Last, because it takes a request for each topic.
@@ -149,6 +152,30 @@ async fn expect_all_queues(client: &Client, view: &State, link: &Link, from: &Na
         new.map_or(Ok(()), |queue| Err(format!("queue {queue} of topic {topic} of {from} is not copied yet")))
     });
     checks.buffered(CONCURRENCY).try_collect().await
+}
+
+/// Starts the wait again whenever a message arrives at an instance whose topics stay open. Only the operator can stop
+/// its producers, so only the deadline ends this.
+fn expect_quiet(
+    operation: &Operation,
+    from: &Name,
+    ends: &BTreeMap<PartitionId, i64>,
+    arrivals: &mut Option<Arrivals>,
+) -> Result<(), String> {
+    let now = Instant::now();
+    arrivals.take_if(|known| known.step != operation.since || !known.is_over && known.ends != *ends);
+    let known = arrivals.get_or_insert_with(|| Arrivals {
+        step: operation.since,
+        began: now,
+        ends: ends.clone(),
+        since: now,
+        is_over: false,
+    });
+    let quiet = QUIET.as_secs().max(operation.route_seconds.into());
+    if known.since.elapsed().as_secs() < quiet {
+        return Err(format!("{from} cannot close its topics, and has to be quiet for {quiet} s: stop its producers"));
+    }
+    Ok(())
 }
 
 /// Checks that everything producers sent is copied. They may keep sending until their routes expire. After that, no

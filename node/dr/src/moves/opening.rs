@@ -159,6 +159,10 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
         writable: bool,
     ) -> Result<Changed, String> {
         let (client, masters) = client_with_masters(&self.instances, at).await.map_err(|failure| failure.why)?;
+        if !writable && !client.can_close() {
+            // Its topics stay open, and the plan has said so.
+            return Ok(Changed { masters: masters.into_iter().collect(), obstacle: None, is_usable: false });
+        }
         let topics =
             Vec::from_iter(if writable { topics_to_open(view, link, at) } else { topics_to_close(view, link, at) });
         let change = Change {
@@ -239,7 +243,7 @@ impl Change<'_> {
                 prepare(&table).await;
             }
             let due = table.iter().filter(|(_, settings)| settings.permission.is_writable() != self.writable);
-            let due: Vec<String> = due.map(|(topic, _)| topic.clone()).collect();
+            let due = self.unless_drained(due.map(|(topic, _)| topic.clone()).collect()).await;
             if due.is_empty() {
                 return Ok(table);
             }
@@ -265,6 +269,19 @@ impl Change<'_> {
             self.left.update(|left| left.saturating_sub(topics.len()));
         }
         Ok(())
+    }
+
+    /// Leaves out the topics that a hosted instance has open at other brokers. Its vendor is draining this one.
+    async fn unless_drained(&self, topics: Vec<String>) -> Vec<String> {
+        if !self.writable || !self.client.is_hosted() {
+            return topics;
+        }
+        let mut closed = Vec::new();
+        for topic in topics {
+            let is_open = self.client.route(&topic).await.is_ok_and(|route| !route.writable_queues().is_empty());
+            closed.extend((!is_open).then_some(topic));
+        }
+        closed
     }
 
     /// Has the brokers register topics whose routes are stale. Returns true if there were any.

@@ -13,6 +13,7 @@ mod deleted;
 mod due;
 mod expired;
 mod queues;
+mod subscriptions;
 mod tables;
 mod unfed;
 mod unstarted;
@@ -164,6 +165,8 @@ impl Comparison {
 #[derive(Debug, Default)]
 pub(super) struct Compared {
     pub(super) due: DueGroups,
+    /// Set when an offset has changed at either end.
+    pub(super) has_changed: bool,
     source: OffsetTables,
     target: OffsetTables,
     deleted: DeletedGroups,
@@ -301,7 +304,7 @@ pub async fn look(
 pub(super) async fn look_again(
     ends: &Ends,
     scope: &Scope<'_>,
-    Compared { due, source, target, deleted }: &mut Compared,
+    Compared { due, has_changed, source, target, deleted }: &mut Compared,
     translator: &mut OffsetTranslator,
     pops: Option<&mut Pops>,
 ) -> Result<Comparison, RequestError> {
@@ -309,7 +312,7 @@ pub(super) async fn look_again(
     let all = due.follow(ends, scope, source);
     let [source_brokers, target_brokers] = due.brokers.clone();
     let missing_sources = source.refresh(&ends.source, scope.way.0, &source_brokers).await?;
-    let pops = match pops {
+    let pops = match pops.filter(|_| !ends.source.is_hosted()) {
         Some(pops) => {
             let reported = source_brokers.iter().filter(|broker| !missing_sources.contains_key(*broker));
             pops.follow(ends.source.administration(), reported, &source.groups).await;
@@ -317,9 +320,12 @@ pub(super) async fn look_again(
         }
         None => &Pops::default(),
     };
+    subscriptions::tell_target(ends, scope, source);
     let missing_targets = target.refresh(&ends.target, scope.way.1, &target_brokers).await?;
+    *has_changed |= subscriptions::tell_source(ends, scope, target);
     let [of_source, of_target] = &due.queues;
     let [at_source, at_target] = [source.take_changed(of_source), target.take_changed(of_target)];
+    *has_changed |= !(at_source.is_empty() && at_target.is_empty());
     due.add(at_source.iter().chain(pops.groups()).filter_map(|full| names.own(full)));
     due.add(at_target.iter().filter_map(|full| ends.target_names.own(full)));
     let only =

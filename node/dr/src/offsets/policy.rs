@@ -185,7 +185,9 @@ pub(super) fn first_homes(
         let is_inherited = link.is_closed(target) && (link.owns_standby() || continues(topic, look));
         // Whoever reads a further topic at the standby under the name of such a group is rehearsing.
         let is_rehearsal = link.is_closed(source) && is_only_at(link, group, target);
-        if is_rehearsal || look.is_present && !is_inherited { target } else { source }
+        // Asked for one offset, brokers of 4.x answer 0 in place of none.
+        let is_blank = view.hosted(target).is_some() && look.standings.iter().all(|at| at.found <= Some(0));
+        if is_rehearsal || look.is_present && !is_inherited && !is_blank { target } else { source }
     };
     new.map(|(place, look)| (place.clone(), home(place, look).clone())).collect()
 }

@@ -22,6 +22,7 @@ mod deliveries;
 mod homes;
 mod past_end;
 mod plan;
+mod rests;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,6 +104,7 @@ struct SyncState {
     absent: Option<String>,
     remarks: GroupRemarks,
     log: FailureLog,
+    rests: rests::Rests,
 }
 
 /// Offsets of a group to write, by topic.
@@ -186,6 +188,9 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
         memory.follow_reset(&view, link, way);
         let visitor = Visitor { keeping, view: &view, link, way };
         async move {
+            if !memory.rests.is_due(visitor.view, link) {
+                return (way.0.clone(), memory);
+            }
             let before = std::mem::take(&mut memory.remarks).failures;
             let late = || format!("the look took longer than {} s", CHECK_TIMEOUT.as_secs());
             let visited = timeout(CHECK_TIMEOUT, visitor.visit(&mut memory)).await;
@@ -202,6 +207,11 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
             let GroupRemarks { failures, held_back, waiting } = &memory.remarks;
             memory.compared.due.add(failures.keys().chain(held_back.keys()).chain(waiting).cloned());
             memory.log.note(&link.spec.name, &memory.remarks.failures);
+            memory.rests.note(
+                visitor.view,
+                link,
+                std::mem::take(&mut memory.compared.has_changed) || !waiting.is_empty(),
+            );
             (way.0.clone(), memory)
         }
     });

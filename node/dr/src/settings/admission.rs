@@ -57,6 +57,9 @@ type Need = (&'static str, [String; 2]);
 /// [`RequestError`] if a broker does not tell them.
 pub async fn look(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<Admission, RequestError> {
     let (primary, standby) = (&link.primary, link.standby());
+    if let Some(at) = [standby, primary].into_iter().find(|at| view.hosted(at).is_some()) {
+        return Err(RequestError::new(ErrorCode::Unsupported, format!("{at} is hosted, and does not list them")));
+    }
     let ends = Ends::connect(instances, (primary, standby)).await?;
     let there = authenticating(&ends.target, standby, &ends.target_brokers).await?;
     let here = authenticating(&ends.source, primary, &ends.source_brokers).await?;

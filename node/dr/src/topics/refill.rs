@@ -51,6 +51,9 @@ const SAMPLE: usize = 2;
 /// Every so many checks, one also reads a topic of the primary.
 const PRIMARY_ROUND: usize = 4;
 
+/// While no queue has a fault, only every so many checks read at a hosted instance, which bills that.
+const HOSTED_ROUND: usize = 24;
+
 /// Number of topics that a node reads concurrently.
 const READERS: usize = 8;
 
@@ -90,6 +93,9 @@ pub async fn keep<P: Proposer + Sync>(refilling: Refilling<P>) {
 #[derive(Default)]
 struct Checks {
     round: usize,
+    /// Number of checks of each instance, so that they reach all streams in turn.
+    turns: BTreeMap<Name, usize>,
+    primary_turn: usize,
     /// The last loss of each instance after which all streams were checked.
     complete: BTreeMap<Name, Timestamp>,
 }
@@ -105,7 +111,16 @@ impl<P: Proposer + Sync> Refilling<P> {
     async fn check(&self, id: LinkId, mut checks: Checks) -> Checks {
         let view = self.proposer.view();
         let Some(link) = view.link_by_id(id).filter(|link| !link.is_moving()) else { return checks };
-        for at in fillable(link) {
+        let has_fault = || {
+            let streams = view.streams_of_link(&link.spec.name);
+            streams.flat_map(|stream| view.partitions_of(stream.id)).any(|(_, partition)| partition.fault.is_some())
+        };
+        let is_due = |at: &Name| {
+            view.hosted(at).is_none()
+                || checks.round.is_multiple_of(if has_fault() { PRIMARY_ROUND } else { HOSTED_ROUND })
+        };
+        let reads_primary = checks.round.is_multiple_of(PRIMARY_ROUND) && is_due(&link.primary);
+        for at in Vec::from_iter(fillable(link).filter(|at| is_due(at))) {
             if let Err(RequestError { code, why }) = self.check_at(&view, link, at, &mut checks).await {
                 tracing::debug!(link = %link.spec.name, instance = %at, why, "failed to check for lost messages");
                 if code == ErrorCode::OtherBroker {
@@ -114,8 +129,9 @@ impl<P: Proposer + Sync> Refilling<P> {
                 }
             }
         }
-        if checks.round.is_multiple_of(PRIMARY_ROUND) && view.has_deadlines() {
-            self.check_primary(&view, link, checks.round / PRIMARY_ROUND).await;
+        if reads_primary && view.has_deadlines() {
+            self.check_primary(&view, link, checks.primary_turn).await;
+            checks.primary_turn = checks.primary_turn.wrapping_add(1);
         }
         Checks { round: checks.round.wrapping_add(1), ..checks }
     }
@@ -141,7 +157,8 @@ impl<P: Proposer + Sync> Refilling<P> {
         let all =
             Vec::from_iter(view.streams_of_link(&link.spec.name).filter(|stream| link.spec.selects_stream(stream)));
         let own = Vec::from_iter(all.iter().copied().filter(|stream| self.is_mine(view, stream)));
-        let Some(first) = checks.round.wrapping_mul(SAMPLE).checked_rem(own.len()) else { return Ok(()) };
+        let turn = checks.turns.entry(at.clone()).and_modify(|turn| *turn = turn.wrapping_add(1)).or_default();
+        let Some(first) = turn.wrapping_mul(SAMPLE).checked_rem(own.len()) else { return Ok(()) };
         let has_fault = |stream: &&&Stream| {
             open_partitions(view, stream).any(|(_, partition)| shows_loss(view, stream, partition, at))
         };

@@ -10,6 +10,7 @@
 //! | stored in another queue | a fault: order is lost, and sending again would store a duplicate |
 //! | not stored: busy, full, forbidden, unreachable | blocked and retried; does not count as an attempt |
 //! | not stored: this message is refused | sends one by one to find the bad record, and retries it as configured |
+//! | not stored: too many messages for the quota | the tail is read, and smaller batches are packed |
 //! | the connection is not the verified one, also while idle | the tail is read |
 //! | unknown | the tail is read before anything is sent again |
 //! | not started, or aborted before its last bytes, because the lease has expired | the run ends |
@@ -251,6 +252,9 @@ impl<K: Sink> TargetWriter<K> {
                     self.pause_before_resend(first, reason).await?;
                     continue;
                 }
+                Judgement::BadRecord(_) if self.sink.is_too_many(ready.messages) => {
+                    return Err(Interruption::Resume(Cause::Check));
+                }
                 Judgement::BadRecord(_) => {
                     return Err(Interruption::OneByOne(ready.last_copied.unwrap_or(first).saturating_add(1)));
                 }
@@ -317,6 +321,7 @@ impl<K: Sink> TargetWriter<K> {
             Some(throttle) => Some(self.params.stop.unless_stopped(throttle.turn(ready.messages, ready.bytes)).await?),
             None => None,
         };
+        self.params.stop.unless_stopped(self.sink.wait_for_quota(message)).await?;
         let began = Instant::now();
         let sent = self.send(message, lease).await;
         self.answered_within = began.elapsed();

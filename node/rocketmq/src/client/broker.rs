@@ -183,6 +183,13 @@ impl Client {
 
     /// Brokers listed by the name servers of this client.
     pub(crate) async fn listed_brokers(&self) -> Result<Vec<BrokerInfo>, Error> {
+        let Some(hosted) = self.hosted() else { return self.brokers_of_name_servers().await };
+        let brokers = Box::pin(self.hosted_brokers(hosted)).await?;
+        self.update_brokers(&brokers);
+        Ok(brokers)
+    }
+
+    pub(super) async fn brokers_of_name_servers(&self) -> Result<Vec<BrokerInfo>, Error> {
         let mut brokers = self.registered_brokers().await?;
         if let Some(cluster) = self.cluster() {
             brokers.retain(|info| info.cluster == cluster);

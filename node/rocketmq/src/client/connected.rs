@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::broker::if_supported;
 use super::{Client, body_json};
+pub use crate::connected::{Connected, ConnectedGroup};
 use crate::error::{Error, cap};
 use crate::release::Release;
 use crate::wire::code::{request, response};
@@ -15,31 +16,6 @@ use crate::wire::frame::Fields;
 
 /// Every Java client has a producer of this group, for retries.
 pub const INNER_PRODUCER: &str = "CLIENT_INNER_PRODUCER";
-
-/// One client at a broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Connected {
-    /// Name that the client gives itself. Its producers and consumers share one connection to a name server.
-    pub id: String,
-    /// Address as the broker sees it.
-    pub ip: Option<IpAddr>,
-    pub language: String,
-    /// Release, such as `5.5.0`. Clients in other languages than Java name the release whose protocol they speak.
-    pub version: Option<String>,
-}
-
-/// Consumers of a group at a broker.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ConnectedGroup {
-    pub consumers: Vec<Connected>,
-    /// Subscriptions, including that of the retry topic.
-    pub topics: BTreeSet<String>,
-    pub broadcasts: bool,
-    /// True if the application polls for messages itself.
-    pub pulls: bool,
-    pub pops: bool,
-    pub filters_by_sql: bool,
-}
 
 impl Client {
     /// Producers by group; `None` if the broker refuses the request, as those before 4.9.4 do.
@@ -53,6 +29,13 @@ impl Client {
 
     /// Consumers of a group; none if it is offline.
     pub async fn connected_group(&self, broker: &str, group: &str) -> Result<ConnectedGroup, Error> {
+        if self.is_hosted() {
+            return Box::pin(self.hosted_consumers(broker, group, true)).await;
+        }
+        self.connections_of(broker, group).await
+    }
+
+    pub(super) async fn connections_of(&self, broker: &str, group: &str) -> Result<ConnectedGroup, Error> {
         let fields = [("consumerGroup", group)].into_iter().collect();
         let body = match self.ask_master_named(broker, request::GET_CONSUMER_CONNECTION_LIST, fields).await {
             Err(Error::Refused { code: response::CONSUMER_NOT_ONLINE, .. }) => return Ok(ConnectedGroup::default()),

@@ -102,11 +102,18 @@ impl Client {
 
     /// True if consumers of a group are connected to a broker, or to any proxy in cluster mode.
     pub async fn has_consumers(&self, broker: &str, group: &str) -> Result<bool, Error> {
+        if self.is_hosted() {
+            return Ok(!self.consumers(broker, group).await?.is_empty());
+        }
         Ok(!self.connections(broker, group).await?.is_empty() || !self.proxied_consumers(group).await?.is_empty())
     }
 
     /// Client ids of the consumers of a group at a broker and at all proxies in cluster mode.
     pub async fn consumers(&self, broker: &str, group: &str) -> Result<BTreeSet<String>, Error> {
+        if self.is_hosted() {
+            let connected = Box::pin(self.hosted_consumers(broker, group, false)).await?;
+            return Ok(connected.consumers.into_iter().map(|one| one.id).collect());
+        }
         let mut names = self.proxied_consumers(group).await?;
         for (server, answer) in self.connections(broker, group).await? {
             let body = body_json(&server, &answer)?;
@@ -144,6 +151,9 @@ impl Client {
 
     /// Settings of all groups of a broker, as the broker's JSON.
     pub async fn group_settings(&self, broker: &str) -> Result<BTreeMap<String, Value>, Error> {
+        if let Some(hosted) = self.hosted() {
+            return self.hosted_groups(hosted).await;
+        }
         let code = request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG;
         let (master, answer) = self.ask_master_named(broker, code, Fields::new()).await?;
         match body_json(&master, &answer)?.get_mut("subscriptionGroupTable").map(Value::take) {
@@ -155,6 +165,9 @@ impl Client {
     /// Creates a group at a broker with the settings that it has at another broker, without attributes that this one
     /// refuses.
     pub async fn create_group(&self, broker: &str, mut settings: Value) -> Result<(), Error> {
+        if let Some(api) = self.management() {
+            return Box::pin(self.create_managed_group(api, &settings)).await;
+        }
         for_another_broker(&mut settings);
         while let Err(error) = self.put_group(broker, &settings).await {
             let Some(given_up) = give_up_attributes(&mut settings, &error) else { return Err(error) };
@@ -174,6 +187,11 @@ impl Client {
     }
 
     async fn put_group(&self, broker: &str, settings: &Value) -> Result<(), Error> {
+        if self.is_hosted() {
+            let group = settings.get("groupName").and_then(Value::as_str).unwrap_or_default();
+            let refusal = if self.is_managed() { Error::NotChanged } else { Error::NotNamed };
+            return Err(refusal(format!("group {group}")));
+        }
         let master = self.master_named(broker).await?;
         let (code, body) = (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, Bytes::from(settings.to_string()));
         self.ask_broker(broker, &master, code, Fields::new(), body).await.map(drop)
@@ -203,6 +221,10 @@ impl Client {
     /// consumed. Consumers create a missing topic when they connect; `mqadmin consumerProgress` uses it to find the
     /// brokers of a group.
     pub async fn create_retry_topic(&self, broker: &str, group: &str, queues: u32) -> Result<(), Error> {
+        if self.is_hosted() {
+            // The vendor does that.
+            return Ok(());
+        }
         let (master, topic) = (self.master_named(broker).await?, format!("{RETRY_TOPIC}{group}"));
         let wanted = match self.settings_on(&master, &topic).await? {
             Some(present) if present.read_queues.min(present.write_queues) >= queues => return Ok(()),
@@ -225,11 +247,18 @@ impl Client {
     /// The last writer wins: a running consumer of the group will overwrite the offset. A broker that reset the offset
     /// shortly before acknowledges the write but ignores it, so read it back.
     pub async fn write_group_offset(&self, queue: &Queue, group: &str, offset: i64) -> Result<(), Error> {
-        self.ask_master(queue, request::UPDATE_CONSUMER_OFFSET, offset_fields(queue, group, offset)).await.map(drop)
+        self.expect_named(group, &queue.topic)?;
+        match self.ask_master(queue, request::UPDATE_CONSUMER_OFFSET, offset_fields(queue, group, offset)).await {
+            Err(error) if error.class() == Some(Class::GroupMissing) && self.is_hosted() && !self.is_managed() => {
+                Err(Error::NotCreated(format!("group {group}")))
+            }
+            written => written.map(drop),
+        }
     }
 
     /// The same for a topic that may have no route.
     pub async fn write_offset_by_name(&self, queue: &Queue, group: &str, offset: i64) -> Result<(), Error> {
+        self.expect_named(group, &queue.topic)?;
         let fields = offset_fields(queue, group, offset);
         self.ask_master_named(&queue.broker, request::UPDATE_CONSUMER_OFFSET, fields).await.map(drop)
     }

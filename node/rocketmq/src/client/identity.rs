@@ -24,7 +24,8 @@ impl Client {
     /// Name of the cluster whose brokers are used; `None` for all registered ones.
     pub(crate) fn cluster(&self) -> Option<String> {
         let settings = &self.inner.settings;
-        settings.cluster.clone().or_else(|| settings.known_brokers.as_ref()?.cluster())
+        // A vendor may spread the topics of a customer over its clusters.
+        settings.cluster.clone().or_else(|| settings.known_brokers.as_ref().filter(|_| !self.is_hosted())?.cluster())
     }
 
     /// Fails if another broker than the expected one answers on a connection. `broker` is `None` where only the address

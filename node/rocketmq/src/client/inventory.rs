@@ -58,10 +58,10 @@ impl Client {
     /// or if fetching the route is the cheaper way to find out.
     pub async fn confirmed_route(&self, topic: &str, age: Duration) -> Option<Arc<Route>> {
         let (route, routes) = self.inner.directory.undoubted(topic)?;
-        if routes < FEWEST_ROUTES || route.is_proxied || route.order.is_some() {
+        if routes < FEWEST_ROUTES || route.is_proxied || route.order.is_some() || self.is_hosted() {
             return None;
         }
-        let mut latest = self.inner.settings.inventory.0.lock().await;
+        let mut latest = self.inner.settings.inventory.latest.lock().await;
         match &*latest {
             Latest::Read(known) if known.at.elapsed() <= age => {}
             Latest::Read(known) if known.topics.len() / TOPICS_PER_REQUEST > routes => return None,

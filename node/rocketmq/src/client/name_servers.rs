@@ -12,11 +12,11 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::{Client, body_json, with_address};
-use crate::error::{Class, Error};
+use crate::error::{Class, Error, cap};
 use crate::route::{BrokerInfo, BrokerRoute, Route, brokers_from_json};
 use crate::sessions::Purpose;
 use crate::wire::code::request::{GET_BROKER_CLUSTER_INFO, GET_ROUTEINFO_BY_TOPIC};
-use crate::wire::code::response::SUCCESS;
+use crate::wire::code::response::{SUCCESS, TOPIC_NOT_EXIST};
 use crate::wire::frame::{Fields, Frame};
 
 /// Time that further servers get, beyond the time that the first one took.
@@ -47,6 +47,9 @@ impl Client {
 
     /// Brokers of all clusters that are registered at one name server.
     pub async fn brokers_at(&self, name_server: &Arc<str>) -> Result<Vec<BrokerInfo>, Error> {
+        if let Some(hosted) = self.hosted() {
+            return self.hosted_brokers(hosted).await;
+        }
         read_brokers(name_server, &self.ask_success(name_server, GET_BROKER_CLUSTER_INFO, Fields::new()).await?)
     }
 
@@ -135,6 +138,16 @@ fn route_fields(topic: &str) -> Fields {
 /// Proxies add this field to every response, name servers to none.
 fn is_from_proxy(answer: &Frame) -> bool {
     answer.fields.get("TRACE_ON").is_some()
+}
+
+/// A proxy finds a broker by the route of the topic with its name. It reports a broker that is gone with the code of a
+/// missing topic (`ClusterTopicRouteService.getBrokerAddr`).
+pub(super) fn expect_forwarded(answer: &Frame) -> Result<(), Error> {
+    let remark = answer.remark.as_deref().filter(|_| answer.code == TOPIC_NOT_EXIST).unwrap_or_default();
+    let Some((_, rest)) = remark.split_once("No topic route info in name server for the topic: ") else {
+        return Ok(());
+    };
+    Err(Error::BrokerMissing { broker: cap(rest.split_whitespace().next().unwrap_or_default()), role: "master" })
 }
 
 fn read_route(topic: &str, address: &str, answer: &Frame) -> Result<Route, Error> {

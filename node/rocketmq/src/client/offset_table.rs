@@ -44,8 +44,14 @@ impl Client {
     /// Reads the table of a broker again, and returns what has changed. Needs admin rights. After an error the table
     /// must not be used again.
     pub async fn refresh_offsets(&self, broker: &str, table: &mut OffsetTable) -> Result<OffsetChanges, Error> {
-        let (master, answer) = self.ask_master_named(broker, GET_ALL_CONSUMER_OFFSET, Fields::new()).await?;
-        table.update(answer.body).ok_or_else(|| Error::malformed(&master, "group offsets"))
+        let (server, body) = match self.hosted() {
+            Some(hosted) => (broker.into(), self.hosted_offsets(hosted, broker).await?.to_string().into()),
+            None => {
+                let (master, answer) = self.ask_master_named(broker, GET_ALL_CONSUMER_OFFSET, Fields::new()).await?;
+                (master, answer.body)
+            }
+        };
+        table.update(body).ok_or_else(|| Error::malformed(&server, "group offsets"))
     }
 }
 

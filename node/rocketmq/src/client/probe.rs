@@ -41,6 +41,9 @@ impl Client {
     /// True if a broker's master responds, even with an error. Also asks a master that the name servers no longer list.
     /// The request is cheap, and does not wait for the broker's admin threads.
     pub async fn answers(&self, broker: &str) -> bool {
+        if self.is_hosted() {
+            return self.ping(broker).await.is_ok();
+        }
         let client = self.administration();
         let directory = &client.inner.directory;
         let Some(master) = (match directory.master(broker) {
@@ -66,6 +69,9 @@ impl Client {
     /// route.
     pub async fn probe(&self, broker: &str, topic: &str) -> Probe {
         let (client, queue) = (self.administration(), Queue { topic: topic.into(), broker: broker.into(), id: 0 });
+        if self.is_hosted() && !self.route(topic).await.is_ok_and(|route| route.broker(broker).is_some()) {
+            return Probe::NotStored(Error::NotCreated(format!("topic {topic}")));
+        }
         let (offset, durability) = match client.store_probe(&queue).await {
             Ok(stored) => stored,
             Err(error) => return Probe::NotStored(error),

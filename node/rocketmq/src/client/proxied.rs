@@ -84,6 +84,10 @@ struct Announcement {
 impl Client {
     /// Client ids of the consumers of a group that are connected to proxies in cluster mode.
     pub async fn proxied_consumers(&self, group: &str) -> Result<BTreeSet<String>, Error> {
+        if self.is_hosted() {
+            // Its proxies list them.
+            return Ok(BTreeSet::new());
+        }
         let client = self.administration();
         let mut known = client.inner.proxied.0.lock().await;
         if known.read_at.is_none_or(|at| at.elapsed() >= REUSE) {

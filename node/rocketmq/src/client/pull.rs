@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::retention::{keeps_old_minimum, may_be_stray};
 use super::{Client, Peer, field, hash};
-use crate::error::{Class, Error, cap};
+use crate::error::{Class, Error, FLOW_CONTROL, cap};
 use crate::route::{BrokerRoute, MASTER_ID, Queue};
 use crate::session::Session;
 use crate::sessions::Purpose;
@@ -337,6 +337,15 @@ impl Client {
             other => other,
         };
         let asked = PullRequest { wait: if from_slave { Duration::ZERO } else { request.wait }, ..*request };
+        let pace = &self.inner.settings.budget.quota.pulls;
+        let mut asked = asked;
+        if let Some(most) = pace.largest_request() {
+            asked.maximum_messages = asked.maximum_messages.min(most);
+            // Lookups are few, and operators wait for them.
+            if self.inner.settings.copies {
+                Box::pin(pace.wait(1)).await;
+            }
+        }
         let timeout = asked.wait.saturating_add(LONG_POLL_MARGIN.max(self.inner.settings.request_timeout));
         let frame = answer::encode(queue, &asked, subscription, &self.inner.settings.consumer_group);
         let answered = self.ask_over(Peer { address, broker: Some(&queue.broker), purpose }, frame, timeout).await;
@@ -352,7 +361,20 @@ impl Client {
             let pulled = Pull::RetryNow { reason, next_offset: 1, minimum_offset: 0, maximum_offset, from_slave };
             return Ok(Answer { pulled, suggested: MASTER_ID, connection });
         }
-        let (pulled, suggested) = read.map_err(for_slave)?;
+        if answered.code == FLOW_CONTROL
+            && let Some(per_second) = pace.note_throttled(1)
+        {
+            tracing::warn!(%address, per_second, "the instance throttles pulls; fewer messages are read from now on");
+        }
+        let (pulled, suggested) = read.map_err(|error| match error.class() {
+            Some(Class::GroupMissing) => Error::OwnGroupMissing(self.own_group().to_owned()),
+            _ => for_slave(error),
+        })?;
+        if let Pull::Found { records, .. } = &pulled {
+            let messages = u32::try_from(records.len()).unwrap_or(u32::MAX);
+            pace.note_accepted(messages);
+            pace.charge(messages.saturating_sub(1));
+        }
         if !from_slave && self.inner.settings.slave_reads == SlaveReads::ColdCatchUp {
             self.inner.suggestions.record(queue, suggested);
         }

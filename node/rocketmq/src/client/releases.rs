@@ -127,6 +127,6 @@ impl Client {
     }
 }
 
-fn refusal(remark: String) -> Frame {
+pub(super) fn refusal(remark: String) -> Frame {
     Frame { code: response::REQUEST_CODE_NOT_SUPPORTED, remark: Some(remark), ..Frame::default() }
 }

@@ -223,14 +223,15 @@ fn impossible_send(topic: &str, group: &str) -> Fields {
 }
 
 /// Header of a pull from a queue that the topic does not have.
-fn impossible_pull(topic: &str, group: &str) -> Fields {
+pub(super) fn impossible_pull(topic: &str, group: &str) -> Fields {
     let fields = [
         ("consumerGroup", group),
         ("topic", topic),
         ("queueId", NO_QUEUE),
         ("queueOffset", "0"),
         ("maxMsgNums", "1"),
-        ("sysFlag", "0"),
+        // With its own subscription, or a proxy refuses it for a group without consumers.
+        ("sysFlag", "4"),
         ("commitOffset", "0"),
         ("suspendTimeoutMillis", "0"),
         ("subscription", "*"),

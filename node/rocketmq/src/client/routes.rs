@@ -37,6 +37,12 @@ impl Client {
     }
 
     async fn fetch_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
+        let fetched = self.read_route(topic).await;
+        self.note_route(topic, &fetched);
+        fetched
+    }
+
+    async fn read_route(&self, topic: &str) -> Result<Arc<Route>, Error> {
         let mut route = match self.combined_route(topic).await {
             Err(error) if error.class() == Some(Class::TopicMissing) => {
                 return Err(Error::TopicMissing { topic: topic.to_owned() });
@@ -44,7 +50,7 @@ impl Client {
             answered => answered?,
         };
         if route.has_ambiguous_masters()
-            && let Ok(brokers) = self.listed_brokers().await
+            && let Ok(brokers) = self.brokers_of_name_servers().await
         {
             route.resolve_masters(&brokers);
         }

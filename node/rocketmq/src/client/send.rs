@@ -14,13 +14,13 @@ use bytes::Bytes;
 use super::Client;
 use super::group::RETRY_TOPIC;
 use crate::budget::RequestKind;
-use crate::error::Error;
+use crate::error::{Class, Error, FLOW_CONTROL, classify};
 use crate::outcome::{Refusal, SendOutcome, classify_response};
 use crate::release::{Capability, Release};
 use crate::route::Queue;
 use crate::session::{ExchangeOptions, Failure};
 use crate::wire::code::request::{SEND_BATCH_MESSAGE, SEND_MESSAGE_V2};
-use crate::wire::code::response::MESSAGE_ILLEGAL;
+use crate::wire::code::response::SUCCESS;
 use crate::wire::frame::{Fields, Frame, Serialization};
 use crate::wire::{batch, properties, sys_flag};
 
@@ -132,8 +132,42 @@ impl Client {
         }
     }
 
-    async fn try_send(&self, queue: &Queue, message: OutgoingBatch, is_typed: bool) -> Result<SendOutcome, Refusal> {
+    /// Number of messages that a batch should have at most, once the instance has throttled sends or refused a batch.
+    #[must_use]
+    pub fn largest_batch(&self) -> Option<u32> {
+        let quota = &self.inner.settings.budget.quota;
+        if quota.takes_batches() { quota.sends.largest_request() } else { Some(1) }
+    }
+
+    /// True if [`Self::send`] would refuse a batch with so many messages as too large. One that was packed just before
+    /// the rate fell is still sent.
+    #[must_use]
+    pub fn is_too_many(&self, messages: u32) -> bool {
+        self.largest_batch().is_some_and(|largest| messages / 2 >= largest)
+    }
+
+    /// Waits until the quota of the instance has room for a send, if it has throttled any.
+    pub async fn wait_for_quota(&self, message: &OutgoingBatch) {
+        let pace = &self.inner.settings.budget.quota.sends;
+        if pace.largest_request().is_some() && !self.is_too_many(message.content.messages()) {
+            Box::pin(pace.wait(message.content.messages())).await;
+        }
+    }
+
+    async fn try_send(
+        &self,
+        queue: &Queue,
+        mut message: OutgoingBatch,
+        is_typed: bool,
+    ) -> Result<SendOutcome, Refusal> {
         let settings = &self.inner.settings;
+        let (quota, messages) = (&settings.budget.quota, message.content.messages());
+        if self.is_too_many(messages) {
+            return Err(Refusal::TooLarge(format!("the instance takes no batch of {messages} messages")));
+        }
+        if !quota.takes_batches() {
+            message.content = message.content.unbatched().unwrap_or(message.content);
+        }
         // For a topic of retries, access control before RocketMQ 5.5 checks this group instead of the topic.
         let is_retry = queue.topic.starts_with(RETRY_TOPIC);
         let group = if is_retry { &settings.consumer_group } else { &settings.producer_group };
@@ -153,15 +187,23 @@ impl Client {
         self.inner.settings.budget.count(&address, RequestKind::Send, 1);
         match session.exchange(request, options).await {
             Ok(reply) => {
-                if let Some(content) = unbatched(&message.content, &reply) {
-                    return Box::pin(self.try_send(queue, OutgoingBatch { content, ..message.clone() }, is_typed))
-                        .await;
+                if reply.code != SUCCESS
+                    && let Some(sent) = Box::pin(self.send_unbatched(queue, &message, is_typed, &reply)).await
+                {
+                    return sent;
+                }
+                if reply.code == FLOW_CONTROL
+                    && let Some(per_second) = quota.sends.note_throttled(messages)
+                {
+                    tracing::warn!(%address, per_second, "the instance throttles sends; fewer are made from now on");
                 }
                 let outcome = match (classify_response(&address, &reply), self.expired(&address, &reply)) {
                     (SendOutcome::NotStored(_), Some(expired)) => SendOutcome::NotStored(Refusal::Expired(expired)),
                     (outcome, _) => outcome,
                 };
-                if !matches!(outcome, SendOutcome::Stored { .. }) {
+                if matches!(outcome, SendOutcome::Stored { .. }) {
+                    quota.sends.note_accepted(messages);
+                } else {
                     self.inner.directory.mark_stale(&queue.topic);
                 }
                 Ok(outcome)
@@ -176,16 +218,53 @@ impl Client {
             }
         }
     }
+
+    /// Sends the message of a refused batch alone; `None` unless the server may refuse all batches. Old brokers with
+    /// DLedger do, and before 4.7.0 all brokers for retries. Vendors do not say whether they do.
+    async fn send_unbatched(
+        &self,
+        queue: &Queue,
+        message: &OutgoingBatch,
+        is_typed: bool,
+        reply: &Frame,
+    ) -> Option<Result<SendOutcome, Refusal>> {
+        let Content::Batch(_) = message.content else { return None };
+        let (quota, remark) = (&self.inner.settings.budget.quota, reply.remark.as_deref().unwrap_or_default());
+        let is_old =
+            Release::from_ordinal(reply.version).is_some_and(|release| !release.has(Capability::DledgerBatches));
+        match classify(reply.code, remark) {
+            Class::NotSupported if quota.takes_batches() => {
+                quota.note_refused_batch();
+                Some(self.try_send(queue, message.clone(), is_typed).await)
+            }
+            Class::MessageIllegal if (is_old || self.is_hosted()) && !remark.contains(OTHER_TYPE) => {
+                let alone = OutgoingBatch { content: message.content.unbatched()?, ..message.clone() };
+                let sent = self.try_send(queue, alone, is_typed).await;
+                if self.is_hosted() && matches!(sent, Ok(SendOutcome::Stored { .. })) {
+                    quota.note_refused_batch();
+                }
+                Some(sent)
+            }
+            _ => None,
+        }
+    }
 }
 
-/// The only message of a batch that an old broker has refused. With DLedger those refuse every batch, and before 4.7.0
-/// every batch of retries.
-fn unbatched(content: &Content, reply: &Frame) -> Option<Content> {
-    let (Content::Batch(bytes), MESSAGE_ILLEGAL) = (content, reply.code) else { return None };
-    Release::from_ordinal(reply.version).filter(|release| !release.has(Capability::DledgerBatches))?;
-    let mut messages = batch::decode(bytes);
-    let only = messages.next()?.ok().filter(|_| messages.next().is_none())?;
-    Some(Content::Single { body: only.body, properties: only.properties, flag: only.flag })
+impl Content {
+    fn messages(&self) -> u32 {
+        match self {
+            Self::Batch(bytes) => batch::count(bytes),
+            Self::Single { .. } => 1,
+        }
+    }
+
+    /// The only message of a batch.
+    fn unbatched(&self) -> Option<Self> {
+        let Self::Batch(bytes) = self else { return None };
+        let mut messages = batch::decode(bytes);
+        let only = messages.next()?.ok().filter(|_| messages.next().is_none())?;
+        Some(Self::Single { body: only.body, properties: only.properties, flag: only.flag })
+    }
 }
 
 pub(super) fn encode(queue: &Queue, message: &OutgoingBatch, group: &str, is_typed: bool) -> Result<Frame, Refusal> {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use futures::future::try_join_all;
 use serde_json::Value;
 
 use super::connected::{Connected, INNER_PRODUCER, clients};
@@ -26,6 +27,10 @@ pub struct QueueExtent {
 impl Client {
     /// All topics of a broker's master, including system topics.
     pub async fn all_topics_on(&self, broker: &str) -> Result<BTreeMap<String, TopicSettings>, Error> {
+        if let Some(hosted) = self.hosted() {
+            let topics = self.named_topics(hosted).await?;
+            return self.hosted_table(broker, topics.iter().map(String::as_str)).await;
+        }
         let (master, answer) = self.ask_master_named(broker, request::GET_ALL_TOPIC_CONFIG, Fields::new()).await?;
         let table = table_from_json(&answer.body, |_| true);
         Ok(table.ok_or_else(|| Error::malformed(&master, "topic settings"))?.topics)
@@ -33,9 +38,12 @@ impl Client {
 
     /// The first `queues` queues of a topic on a broker's master, from 5.0 on in one request.
     pub async fn queue_extents(&self, broker: &str, topic: &str, queues: u32) -> Result<Vec<QueueExtent>, Error> {
+        let first = Queue { topic: topic.into(), broker: broker.into(), id: 0 };
+        if self.is_hosted() {
+            return try_join_all((0..queues).map(|id| self.hosted_extent(Queue { id, ..first.clone() }))).await;
+        }
         let fields = [("topic", topic)].into_iter().collect();
         let (master, answer) = self.ask_master_named(broker, request::GET_TOPIC_STATS_INFO, fields).await?;
-        let first = Queue { topic: topic.into(), broker: broker.into(), id: 0 };
         let listed = extents(&first, &body_json(&master, &answer)?);
         let mut listed = listed.ok_or_else(|| Error::malformed(&master, "offsets of a topic"))?;
         let mut all = Vec::new();

@@ -137,6 +137,9 @@ impl Client {
     /// All topics that the name servers know, including system topics, sorted. If other clusters are registered there
     /// as well, only those of the client's cluster.
     pub async fn topics(&self) -> Result<Vec<String>, Error> {
+        if let Some(hosted) = self.hosted() {
+            return self.hosted_topics(hosted).await;
+        }
         let administration = self.administration();
         let (mut code, mut fields) = (request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, Fields::new());
         if let Some(cluster) = administration.cluster()
@@ -157,6 +160,9 @@ impl Client {
 
     /// Settings of a topic on every master that has it; `None` if no master has it.
     pub async fn topic_settings(&self, topic: &str) -> Result<Option<Vec<BrokerTopic>>, Error> {
+        if self.is_hosted() {
+            return self.hosted_topic(topic).await;
+        }
         let mut found = Vec::new();
         for (broker, master) in self.masters().await? {
             if let Some(settings) = self.settings_on(&master, topic).await? {
@@ -168,12 +174,20 @@ impl Client {
 
     /// Settings of a topic on a broker's master; `None` if it does not have the topic.
     pub async fn topic_settings_on(&self, broker: &str, topic: &str) -> Result<Option<TopicSettings>, Error> {
+        if self.is_hosted() {
+            return self.hosted_topic_on(broker, topic).await;
+        }
         self.settings_on(&self.master_named(broker).await?, topic).await
     }
 
     /// Creates a topic, or changes its settings, on every master. After an error some masters may be done; repeating
     /// the call is safe.
     pub async fn create_topic(&self, topic: &str, settings: &TopicSettings) -> Result<(), Error> {
+        if let Some(api) = self.management() {
+            return Box::pin(self.create_managed_topic(api, topic, settings)).await;
+        } else if self.is_hosted() {
+            return Err(Error::NotCreated(format!("topic {topic}")));
+        }
         for (broker, _) in self.masters().await? {
             self.create_topic_with_others(&broker, topic, settings).await?;
         }
@@ -182,6 +196,10 @@ impl Client {
 
     /// Settings of the given topics on a broker's master, in one request.
     pub async fn topic_table(&self, broker: &str, topics: &BTreeSet<&str>) -> Result<TopicTable, Error> {
+        if self.is_hosted() {
+            let topics = self.hosted_table(broker, topics.iter().copied()).await?;
+            return Ok(TopicTable { topics, knows_attributes: false });
+        }
         self.table_of(&self.master_named(broker).await?, |topic| topics.contains(topic)).await
     }
 
@@ -194,9 +212,8 @@ impl Client {
         writable: bool,
         goes_on: impl Fn() -> bool,
     ) -> Result<usize, Error> {
-        let master = self.master_named(broker).await?;
         let mut changed = Vec::new();
-        for (topic, present) in self.settings_of(&master, topics).await? {
+        for (topic, present) in self.each_topic_on(broker, topics).await? {
             if present.permission.is_writable() == writable || !goes_on() {
                 continue;
             }
@@ -243,8 +260,7 @@ impl Client {
 
     /// Topics that exist on a broker's master, and whether producers see their queues.
     pub async fn writable_topics(&self, broker: &str, topics: &[String]) -> Result<BTreeMap<String, bool>, Error> {
-        let master = self.master_named(broker).await?;
-        let found = self.settings_of(&master, topics).await?.into_iter();
+        let found = self.each_topic_on(broker, topics).await?.into_iter();
         Ok(found.map(|(topic, settings)| (topic, settings.permission.is_writable())).collect())
     }
 
@@ -256,6 +272,13 @@ impl Client {
                 Err(error) if error.class() == Some(Class::NoPermission) => {}
                 table => return Ok(table?.topics),
             }
+        }
+        self.each_topic_on(broker, topics).await
+    }
+
+    async fn each_topic_on(&self, broker: &str, topics: &[String]) -> Result<BTreeMap<String, TopicSettings>, Error> {
+        if self.is_hosted() {
+            return self.hosted_table(broker, topics.iter().map(String::as_str)).await;
         }
         self.settings_of(&self.master_named(broker).await?, topics).await
     }
@@ -296,6 +319,9 @@ impl Client {
 
     /// Creates a topic, or changes its settings, on a broker's master.
     pub async fn create_topic_on(&self, broker: &str, topic: &str, settings: &TopicSettings) -> Result<(), Error> {
+        if self.is_hosted() {
+            return Box::pin(self.change_hosted_topic(broker, topic, settings)).await;
+        }
         let fields = settings.fields(topic)?;
         self.ask_master_named(broker, request::UPDATE_AND_CREATE_TOPIC, fields).await.map(drop)
     }

@@ -56,6 +56,9 @@ impl Client {
         broker: &str,
         time: Duration,
     ) -> Result<Option<OpenTransactions>, Error> {
+        if self.is_hosted() {
+            return Ok(None);
+        }
         if_supported(self.administration().count_transactions(broker, time).await)
     }
 

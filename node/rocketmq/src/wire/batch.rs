@@ -198,6 +198,15 @@ pub fn decode(batch: &Bytes) -> impl Iterator<Item = Result<InnerMessage, Error>
     })
 }
 
+/// Number of messages in a batch, by their lengths alone.
+pub fn count(batch: &[u8]) -> u32 {
+    let (mut rest, mut count) = (batch, 0_u32);
+    while let Some(size @ 1..) = rest.first_chunk().and_then(|size| usize::try_from(u32::from_be_bytes(*size)).ok()) {
+        (rest, count) = (rest.get(size..).unwrap_or_default(), count.saturating_add(1));
+    }
+    count
+}
+
 fn inner(batch: &Bytes) -> Option<(usize, InnerMessage)> {
     let size = usize::try_from(Reader::new(batch).i32()?).ok()?;
     let mut reader = Reader::new(batch.get(..size)?);

@@ -55,6 +55,8 @@ pub mod request {
     pub const GET_TOPIC_STATS_INFO: i32 = RequestCode::GetTopicStatsInfo.to_i32();
     /// Connected consumers of a group.
     pub const GET_CONSUMER_CONNECTION_LIST: i32 = RequestCode::GetConsumerConnectionList.to_i32();
+    /// Names of the consumers of a group.
+    pub const GET_CONSUMER_LIST_BY_GROUP: i32 = RequestCode::GetConsumerListByGroup.to_i32();
     /// Connected producers of all groups.
     pub const GET_ALL_PRODUCER_INFO: i32 = RequestCode::GetAllProducerInfo.to_i32();
     /// Producers of one group.
@@ -128,6 +130,7 @@ pub mod request {
         GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
         GET_TOPIC_STATS_INFO,
         GET_CONSUMER_CONNECTION_LIST,
+        GET_CONSUMER_LIST_BY_GROUP,
         GET_ALL_PRODUCER_INFO,
         GET_PRODUCER_CONNECTION_LIST,
         VIEW_BROKER_STATS_DATA,

@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha1::Sha1;
+use sha2::Sha256;
 use zeroize::Zeroizing;
 
 use super::fields::Fields;
@@ -33,6 +34,7 @@ pub struct Credentials {
     access_key: String,
     security_token: Option<Zeroizing<String>>,
     keyed: Hmac<Sha1>,
+    keyed_sha256: Hmac<Sha256>,
 }
 
 impl Credentials {
@@ -48,6 +50,7 @@ impl Credentials {
             access_key: access_key.to_owned(),
             security_token: security_token.filter(|token| !token.is_empty()).map(|token| token.to_owned().into()),
             keyed: Hmac::new_from_slice(secret.as_bytes()).map_err(|_| Error::Empty)?,
+            keyed_sha256: Hmac::new_from_slice(secret.as_bytes()).map_err(|_| Error::Empty)?,
         })
     }
 
@@ -76,6 +79,12 @@ impl Credentials {
         let mut mac = self.keyed.clone();
         mac.update(text);
         mac.finalize().into_bytes().into()
+    }
+
+    /// HMAC-SHA256 of a text with the secret as key, for the APIs of clouds.
+    #[must_use]
+    pub fn hmac_sha256(&self, text: &[u8]) -> [u8; 32] {
+        self.keyed_sha256.clone().chain_update(text).finalize().into_bytes().into()
     }
 }
 

@@ -141,6 +141,10 @@ impl DeliveredLog {
         lost: InstanceIdentity,
     ) -> Result<(), RequestError> {
         let client = instances.connect(way, Purpose::Lookup).await?;
+        if client.is_hosted() {
+            // It gets no delayed messages, and refuses requests about topics that are not its customer's.
+            return Ok(());
+        }
         let route = match client.refresh_route(&delivered_topic(lost)).await {
             Ok(route) => route,
             Err(Error::TopicMissing { .. }) => {

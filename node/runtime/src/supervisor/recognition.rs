@@ -69,15 +69,16 @@ pub async fn recognise<P: Proposer>(
     };
     let client = instances.connect(way, Purpose::Recognise).await?;
     let failed = |error| RequestError::at(way.instance, &error);
-    let listed = match client.brokers().await {
-        Ok(listed) => listed,
-        Err(error)
+    let listed = if client.is_hosted() { None } else { Some(client.brokers().await) };
+    let listed = match listed {
+        Some(Ok(listed)) => listed,
+        Some(Err(error))
             if matches!(error.class(), None | Some(Class::Busy | Class::Unavailable | Class::Authentication)) =>
         {
             return Err(failed(error));
         }
-        // Proxies list no brokers, and neither do some managed instances.
-        Err(_) => {
+        // Proxies list no brokers, and a hosted instance shows only those of the named topics.
+        _ => {
             let Some(Route { topic, .. }) = route else { return Ok(Unconfirmed::new()) };
             // Asked again, because this client has to learn the addresses too.
             let route = client.refresh_route(topic).await.map_err(failed)?;

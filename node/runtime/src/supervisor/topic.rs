@@ -28,6 +28,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::request_error::code_of;
 use causeway_rocketmq::{BrokerInfo, BrokerTopic, Class, Client, Permission, Queue, Route, TopicSettings};
 
+use crate::supervisor::hosted_topic;
 use crate::supervisor::topic_role::{CurrentRole, TopicRole};
 use crate::supervisor::topic_traffic::{lacks_types, only_type, refuses_mixed};
 
@@ -128,6 +129,8 @@ async fn route_now(client: &Client, end: &Endpoint) -> Result<Option<Arc<Route>>
 /// Fails if none of these brokers has a master. If `brokers` is empty, any broker of the instance counts.
 async fn expect_master(client: &Client, end: &Endpoint, brokers: &BTreeSet<&str>) -> Result<(), RequestError> {
     let known = match client.brokers().await {
+        // Its brokers are known only from the topics that exist.
+        Ok(_) if client.is_hosted() && brokers.is_empty() => return Ok(()),
         Ok(known) => known,
         Err(error) if matches!(code_of(&error), ErrorCode::Unreachable | ErrorCode::TimedOut) => {
             return Err(RequestError::of(end, &error));
@@ -138,6 +141,12 @@ async fn expect_master(client: &Client, end: &Endpoint, brokers: &BTreeSet<&str>
     let mut masters = known.iter().filter(|broker| broker.master.is_some());
     if masters.any(|broker| brokers.is_empty() || brokers.contains(&*broker.name)) {
         return Ok(());
+    }
+    if client.is_hosted() {
+        let Endpoint { topic, instance } = end;
+        let why =
+            format!("topic {topic} has no route at {instance}, which is hosted: if it was deleted, create it there");
+        return Err(RequestError { code: ErrorCode::Unreachable, why });
     }
     let names: Vec<&str> = brokers.iter().copied().take(NAMED_BROKERS).collect();
     let absent = match (names.as_slice(), brokers.len().saturating_sub(names.len())) {
@@ -184,6 +193,9 @@ async fn make(
         Some(client) => settings_of(client, source_end).await?,
         None => Vec::new(),
     };
+    if client.is_hosted() {
+        return hosted_topic::make(client, end, source_client.map(|source| (source, source_end)), &known).await;
+    }
     let brokers = client.brokers().await.map_err(|error| match error.class() {
         Some(Class::NotSupported) => {
             let why = format!(

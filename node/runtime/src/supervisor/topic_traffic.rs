@@ -9,9 +9,9 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// True if the broker is known to have no types of topics.
+/// True if the broker is known to have no types of topics, or does not show them.
 pub(super) async fn lacks_types(client: &Client, broker: &str) -> bool {
-    client.broker_lacks(broker, Capability::TopicTypes).await == Ok(true)
+    client.is_hosted() || client.broker_lacks(broker, Capability::TopicTypes).await == Ok(true)
 }
 
 /// True if a broker is known to refuse `MIXED`. An attempt would also fail the other topics of its batch.

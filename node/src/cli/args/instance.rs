@@ -1,5 +1,6 @@
 //! Arguments of `causeway instance ...`.
 
+use causeway_api::hosted::{AlibabaSettings, HostedSettings};
 use clap::{Args, Subcommand, ValueEnum};
 
 use crate::cli::args::{AcceptBroker, Change, RenameBroker};
@@ -24,6 +25,9 @@ pub enum InstanceCommand {
         /// Try reading on this topic; on any without it
         #[arg(long)]
         topic: Option<String>,
+        /// Also store three small messages in that topic, and read them back
+        #[arg(long, requires = "topic")]
+        round_trip: bool,
     },
     /// Find out what an address is that you were given, and what copies through it would keep
     Probe {
@@ -73,7 +77,7 @@ pub struct AddInstance {
     #[arg(long)]
     pub region: String,
     /// Name server as HOST:PORT; give it again for each
-    #[arg(long = "name-server", required = true, value_name = "HOST:PORT")]
+    #[arg(long = "name-server", required_unless_present = "alibaba_instance", value_name = "HOST:PORT")]
     pub name_servers: Vec<String>,
     /// Protocol of --name-server: remoting, or grpc for the gRPC port of proxies
     #[arg(long, value_enum, default_value_t = ServerProtocol::Remoting, hide_possible_values = true)]
@@ -87,12 +91,57 @@ pub struct AddInstance {
     /// 16 hexadecimal digits by which copies name this cluster; drawn at random without it
     #[arg(long)]
     pub identity: Option<String>,
+    /// What its customer has created.
+    #[command(flatten)]
+    pub hosted: HostedOptions,
     /// Network paths to it.
     #[command(flatten)]
     pub connection: ConnectionOptions,
     /// Options of every change.
     #[command(flatten)]
     pub change: Change,
+}
+
+/// Names at an instance that serves only producers and consumers.
+#[derive(Debug, Args)]
+pub struct HostedOptions {
+    /// Id of an instance of Alibaba Cloud, whose API then finds its endpoint, topics and groups
+    #[arg(long, value_name = "ID")]
+    pub alibaba_instance: Option<String>,
+    /// Address of that API, if it is not the public one of --region
+    #[arg(long, value_name = "URL", requires = "alibaba_instance")]
+    pub alibaba_endpoint: Option<String>,
+    /// For a hosted instance: a consumer group that you have created there for Causeway alone
+    #[arg(long, value_name = "GROUP")]
+    pub own_group: Option<String>,
+    /// Name a topic of a hosted instance for links and migrations; give it again for each
+    #[arg(long = "topic", value_name = "TOPIC")]
+    pub topics: Vec<String>,
+    /// Name a consumer group of a hosted instance, with a topic or for all; give it again for each
+    #[arg(long = "group", value_name = "GROUP[:TOPIC]")]
+    pub groups: Vec<String>,
+}
+
+impl HostedOptions {
+    #[must_use]
+    pub fn alibaba(&self) -> Option<AlibabaSettings> {
+        Some(AlibabaSettings { instance_id: self.alibaba_instance.clone()?, endpoint: self.alibaba_endpoint.clone() })
+    }
+
+    /// Adds the options to the registered settings.
+    #[must_use]
+    pub fn added_to(self, registered: Option<HostedSettings>) -> Option<HostedSettings> {
+        if self.is_empty() {
+            return registered;
+        }
+        let HostedSettings { own_group, topics, groups } = registered.unwrap_or_default();
+        let (topics, groups) = ([topics, self.topics].concat(), [groups, self.groups].concat());
+        Some(HostedSettings { own_group: self.own_group.unwrap_or(own_group), topics, groups })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.own_group.is_none() && self.topics.is_empty() && self.groups.is_empty()
+    }
 }
 
 /// Network path from nodes to a RocketMQ server.
@@ -148,6 +197,15 @@ pub struct ChangeInstance {
     /// The RocketMQ cluster, where the name servers know several; '' where they know one again
     #[arg(long)]
     pub cluster: Option<String>,
+    /// What its customer has created.
+    #[command(flatten)]
+    pub hosted: HostedOptions,
+    /// Stop naming a topic or a group of a hosted instance; give it again for each
+    #[arg(long, value_name = "NAME")]
+    pub forget: Vec<String>,
+    /// Use the rights of an administrator again, and forget all names
+    #[arg(long, conflicts_with_all = ["alibaba_instance", "own_group", "topics", "groups", "forget"])]
+    pub not_hosted: bool,
     /// Location of the access key (or user name): env:NAME, file:/path (both on the node) or stdin
     #[arg(long, value_parser = parse::secret, value_name = "WHERE")]
     pub access_key: Option<SecretArgument>,
@@ -202,7 +260,10 @@ impl ChangeInstance {
             &self.tls_server_name,
             &self.network,
         ];
-        [self.no_network, self.no_admin_name_server, self.no_tls].contains(&true)
+        [self.no_network, self.no_admin_name_server, self.no_tls, self.not_hosted].contains(&true)
+            || !self.hosted.is_empty()
+            || self.hosted.alibaba_instance.is_some()
+            || !self.forget.is_empty()
             || !self.name_servers.is_empty()
             || !self.admin_name_servers.is_empty()
             || secrets.iter().any(|secret| secret.is_some())

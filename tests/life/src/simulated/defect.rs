@@ -28,7 +28,8 @@ pub(crate) enum Defect {
 
 impl Defect {
     pub(super) fn inject(self, broker: &RefCell<Broker>, asked: &mut Frame, from: SocketAddr) {
-        let is_copy = asked.code == request::SEND_BATCH_MESSAGE && TOPICS.contains(&field(asked, "b"));
+        let is_send = TOPICS.contains(&field(asked, "b"));
+        let is_copy = is_send && asked.code == request::SEND_BATCH_MESSAGE;
         let changes_topic = asked.code == request::UPDATE_AND_CREATE_TOPIC && TOPICS.contains(&field(asked, "topic"));
         let opens = changes_topic && field(asked, "perm") == "6";
         match self {
@@ -44,7 +45,7 @@ impl Defect {
             }
             Self::CloseNever if changes_topic && !opens && broker.borrow().instance == 0 => asked.code = REFUSED,
             Self::OpenNever if opens && broker.borrow().instance > 0 => asked.code = REFUSED,
-            Self::CopyNever if is_copy => asked.code = REFUSED,
+            Self::CopyNever if is_send => asked.code = REFUSED,
             _ => {}
         }
     }

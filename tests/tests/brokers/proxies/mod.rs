@@ -1,4 +1,5 @@
-//! Streams from, to and between Apache's proxies.
+//! Streams from, to and between Apache's proxies, and instances that a vendor hosts.
 
 mod grpc;
+mod hosted;
 mod remoting;

@@ -44,6 +44,7 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ("node/rules", &["core"]),
     ("node/rocketmq", &["host"]),
     ("node/rocketmq-grpc", &["rocketmq"]),
+    ("node/alibaba", &["core", "rocketmq"]),
     ("node/otlp", &[]),
     ("node/texts", &[]),
     ("node/api", &["core", "texts"]),
@@ -52,7 +53,19 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ("node/secrets", &["core"]),
     (
         "node/runtime",
-        &["api", "cluster", "core", "host", "otlp", "replication", "rocketmq", "rocketmq-grpc", "rules", "secrets"],
+        &[
+            "alibaba",
+            "api",
+            "cluster",
+            "core",
+            "host",
+            "otlp",
+            "replication",
+            "rocketmq",
+            "rocketmq-grpc",
+            "rules",
+            "secrets",
+        ],
     ),
     ("node/dr", &["api", "cluster", "core", "replication", "rocketmq", "runtime"]),
     ("node/name-server", &["core", "host", "replication", "rocketmq", "runtime"]),
@@ -61,6 +74,7 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     (
         "node/admin",
         &[
+            "alibaba",
             "api",
             "bus",
             "certs",

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use causeway_api::clients::ClientKind;
 use causeway_api::operation::{FollowerCost, MovePlan};
+use causeway_core::error_code::ErrorCode;
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
 
@@ -20,6 +21,10 @@ use crate::text::{counted, joined, named};
 
 /// Wait for producers that may not follow, in seconds: time for two updates of their routes.
 pub const USUAL_ROUTE_SECONDS: u32 = 60;
+
+/// Time without a message after which the producers of an instance that cannot be closed count as stopped, in seconds.
+const USUAL_QUIET_SECONDS: u32 = 10;
+const LEAST_QUIET_SECONDS: u32 = 3;
 
 /// Time that the steps of a switchover take beside that wait and the changes of topics, in seconds.
 const STEPS_SECONDS: u64 = 15;
@@ -53,6 +58,13 @@ pub struct Options {
 pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -> Result<MovePlan, RequestError> {
     let (facts, link) = (&switchover.judgement.facts, switchover.link());
     let (view, from, to) = (facts.asker.view, &link.primary, link.standby());
+    if view.hosted(from).is_some() && !options.fenced.is_empty() {
+        let why = format!("{from} is hosted, and lets nobody change its users: take their rights away there");
+        return Err(RequestError::new(ErrorCode::Unsupported, why));
+    }
+    if !view.can_close(from) {
+        return without_closing(switchover, options);
+    }
     let open = bus_topics::at(view, from);
     let closed = view.selected_streams_from(link, from).filter(|stream| !open.contains(&stream.spec.source.topic));
     let mut effects = vec![format!("{} at {from} would stop taking messages", counted(closed.count(), "topic"))];
@@ -86,6 +98,24 @@ pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -
     let is_quick = is_handed_over && !has_slow_consumers(facts);
     let followers = work_seconds(switchover).map(|work| cost(work, route_seconds, is_quick));
     Ok(MovePlan { deadline_seconds, ..switchover.plan(effects, route_seconds, followers) })
+}
+
+/// Plans a switchover away from an instance whose topics stay open.
+fn without_closing(switchover: &Move<'_>, options: &Options) -> Result<MovePlan, RequestError> {
+    let (view, link) = (switchover.judgement.facts.asker.view, switchover.link());
+    let (from, to) = (&link.primary, link.standby());
+    let quiet = options.route_seconds.unwrap_or(USUAL_QUIET_SECONDS).max(LEAST_QUIET_SECONDS);
+    let deadline_seconds = deadline::choose(view, [link], quiet, options.deadline_seconds)?;
+    let effects = [
+        format!("the topics at {from} would stay open: stop its producers yourself"),
+        format!(
+            "once no message has arrived for {quiet} s, and everything is copied, {to} would be opened to producers"
+        ),
+        format!("messages that reach {from} later are still copied, after newer ones"),
+        "from then on messages are copied both ways".to_owned(),
+    ];
+    let effects = effects.into_iter().chain(deadline_seconds.map(deadline::effect)).collect();
+    Ok(MovePlan { deadline_seconds, ..switchover.plan(effects, quiet, None) })
 }
 
 /// Reason why it has to wait for all producers.

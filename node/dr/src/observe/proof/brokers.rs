@@ -49,6 +49,7 @@ pub(crate) fn refusal(broker: &str, probe: &Probe) -> Option<String> {
     match probe {
         Probe::Returned(_) => None,
         Probe::NotStored(error) | Probe::NotRead(error) if error.class() == Some(Class::NoPermission) => None,
+        Probe::NotStored(Error::NotCreated(_)) => None,
         Probe::NotStored(error) => Some(format!("broker {broker} stores no message: {error}")),
         Probe::NotRead(error) => Some(format!("broker {broker} serves no consumer: {error}")),
         Probe::Hidden => Some(format!("broker {broker} stores messages and does not show them to consumers")),
@@ -109,7 +110,7 @@ impl Subject<'_> {
         let takes_batches = answers
             .iter()
             .all(|answers| answers.settings.as_ref().is_some_and(|known| known.contains_key(NEWER_THAN_BATCHES)));
-        answers.into_iter().for_each(|answers| answers.judge(self.drained, proof));
+        answers.into_iter().for_each(|answers| answers.judge(self.drained, self.client.is_hosted(), proof));
         (round_trips.into_iter().max().unwrap_or_default(), takes_batches)
     }
 
@@ -159,7 +160,7 @@ struct Answers<'a> {
 }
 
 impl Answers<'_> {
-    fn judge(self, drained: &BTreeSet<Arc<str>>, proof: &mut Proof) {
+    fn judge(self, drained: &BTreeSet<Arc<str>>, is_hosted: bool, proof: &mut Proof) {
         let Self { broker, settings, probe, disk, groups } = self;
         let Proof { problems, warnings, probed, .. } = proof;
         let number = |name| settings.as_ref()?.get(name)?.parse::<u32>().ok();
@@ -171,6 +172,8 @@ impl Answers<'_> {
             Some(Permission(bits)) => {
                 problems.push(format!("broker {broker} has brokerPermission={bits}, and applications need 6"))
             }
+            // Its routes show that.
+            None if is_hosted => {}
             None => warnings.push(format!("broker {broker} does not tell its permission")),
         }
         match (refusal(broker, &probe), probe) {
@@ -179,6 +182,9 @@ impl Answers<'_> {
             (None, Probe::Returned(status)) => {
                 warnings.push(format!("broker {broker} answers producers with the status {status:?}"))
             }
+            (None, _) if is_hosted => warnings.push(format!(
+                "broker {broker} was not probed: create topic {PROBE_TOPIC} there, with the rights to send and consume"
+            )),
             (None, _) => warnings.push(format!(
                 "broker {broker} was not probed: Causeway needs Pub, Sub, Get and Create on topic {PROBE_TOPIC}"
             )),

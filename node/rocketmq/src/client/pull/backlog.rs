@@ -46,7 +46,9 @@ impl Client {
         let in_time = in_time.and_then(|pages| usize::try_from(pages).ok()).unwrap_or(usize::MAX);
         let most = MOST_PAGES.min(in_time).min(self.inner.further_pages.available_permits());
         let pages = further_pages(request, &pulled, enough_bytes, most);
-        if !pages.is_empty() {
+        // Further pages would pass the quota by.
+        if !pages.is_empty() && !self.is_hosted() && self.inner.settings.budget.quota.pulls.largest_request().is_none()
+        {
             let expected = each.saturating_mul(u32::try_from(pages.len()).unwrap_or(u32::MAX));
             let timeout = expected.saturating_add(LEAST_TIMEOUT).min(request_timeout);
             // Boxed, because every read contains this future.

@@ -76,7 +76,9 @@ fn follow(sources: &mut Sources, changed: &BTreeSet<StreamId>, view: &State, boa
         !streams.is_empty()
     });
     let streams = changed.iter().filter_map(|stream| view.stream_by_id(*stream));
-    for stream in streams.filter(|stream| !view.uses_grpc(&stream.spec.source.instance)) {
+    // At a hosted instance, a fresher RPO is not worth 170,000 requests a day for each broker.
+    let is_asked = |at| !view.uses_grpc(at) && view.hosted(at).is_none();
+    for stream in streams.filter(|stream| is_asked(&stream.spec.source.instance)) {
         let InstanceRoute { instance, network } = stream.spec.source_route();
         let topic: Arc<str> = stream.spec.source.topic.as_str().into();
         for (id, partition) in view.partitions_of(stream.id) {
