@@ -34,7 +34,16 @@ pub(crate) enum Feature {
     SlowLines,
     /// Offsets that a primary keeps past the end of a queue are reset only when producers send to it again.
     LateResets,
+    /// Causeway has only the rights of a customer at the second instance.
+    Hosted,
 }
+
+/// The instance that can be hosted, and one in how many seeds has it so.
+const HOSTED: usize = 1;
+const HOSTED_SEEDS: u64 = 12;
+
+/// Features that a link with a hosted instance refuses.
+const NEED_AN_ADMINISTRATOR: [Feature; 2] = [Feature::Delayed, Feature::Rule];
 
 /// How many setups of a thousand have each feature.
 const FEATURES: [(Feature, u64); 10] = [
@@ -63,7 +72,20 @@ pub(crate) struct Setup {
 impl Setup {
     pub(crate) fn draw(seed: u64, random: &mut Random) -> Self {
         let features = FEATURES.iter().filter(|(_, often)| random.chance(*often)).map(|(feature, _)| *feature);
-        Self { seed, features: features.collect() }
+        let is_hosted = seed % HOSTED_SEEDS == HOSTED_SEEDS - 1;
+        Self { seed, features: features.collect() }.with(is_hosted.then_some(Feature::Hosted))
+    }
+
+    /// Adds features, and drops those that they rule out.
+    pub(crate) fn with(mut self, features: impl IntoIterator<Item = Feature>) -> Self {
+        self.features.extend(features);
+        let is_hosted = self.has(Feature::Hosted);
+        self.features.retain(|feature| !is_hosted || !NEED_AN_ADMINISTRATOR.contains(feature));
+        self
+    }
+
+    pub(crate) fn hosted(&self) -> Option<usize> {
+        self.has(Feature::Hosted).then_some(HOSTED)
     }
 
     pub(crate) fn has(&self, feature: Feature) -> bool {

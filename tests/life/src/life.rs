@@ -6,6 +6,7 @@
 
 mod applications;
 pub(crate) mod churn;
+mod hosted;
 mod links;
 mod machines;
 mod moves;

@@ -63,6 +63,9 @@ enum Command {
         /// Draw only these acts
         #[arg(long, value_delimiter = ',', hide_possible_values = true)]
         acts: Vec<Act>,
+        /// Give every setup these features
+        #[arg(long, value_delimiter = ',', value_name = "FEATURES")]
+        with: Vec<Feature>,
         /// Draw only steps of these saved histories
         #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["acts", "pairs"])]
         like: Vec<PathBuf>,
@@ -139,7 +142,7 @@ struct Batch {
 fn main() -> ExitCode {
     let marks = Mutex::<Marks>::default();
     let has_passed = match Command::parse() {
-        Command::Search { first, seeds, seconds, acts, like, scenarios, pairs, batch } => {
+        Command::Search { first, seeds, seconds, acts, with, like, scenarios, pairs, batch } => {
             let (began, end) = (Instant::now(), first + seeds);
             let like = Vec::from_iter(like.iter().map(|file| read(file)));
             let scenarios = Vec::from_iter(scenarios.iter().map(|file| read(file)));
@@ -149,6 +152,7 @@ fn main() -> ExitCode {
                 () => History::draw(seed, &acts),
             };
             let drawn = (first..end).map(draw);
+            let drawn = drawn.map(|history| History { setup: history.setup.with(with.iter().copied()), ..history });
             let aimed =
                 (end..end + PAIR_TRIES).filter(|_| pairs).map_while(|seed| marks.lock().unwrap().draw_missing(seed));
             let histories =

@@ -47,7 +47,7 @@ enum Arrival {
     Blind,
 }
 
-fn topics_of(group: &str) -> &'static [&'static str] {
+pub(super) fn topics_of(group: &str) -> &'static [&'static str] {
     if group == GROUPS[2] { &TOPICS[1..] } else { &TOPICS[..1] }
 }
 

@@ -24,6 +24,9 @@ impl Life {
         self.instances[at].brokers[broker] = BrokerState::Running;
         self.excuse_restored_offsets(at, broker).await;
         self.set_password(at).await;
+        if self.setup.hosted() == Some(at) {
+            self.provide_hosted().await;
+        }
         self.clear_old_offsets(at).await;
         self.unsettle();
     }

@@ -51,7 +51,11 @@ impl Life {
 
     /// Accepts the skipped messages that the plan counts, and uses no force. Returns the plan.
     pub(super) async fn begin_switchover(&mut self, link: usize, route_seconds: &str) -> Answer {
-        let Link { name, standby, .. } = self.links.movable(link);
+        let Link { name, primary, standby, .. } = self.links.movable(link);
+        if self.setup.hosted() == Some(primary) {
+            // As the plan asks.
+            self.producer.set_steady(false);
+        }
         let mut path = format!("links/{name}:switchover?to={}", INSTANCES[standby]);
         path.extend(route_seconds.parse().map(|seconds: u32| format!("&route_seconds={seconds}")));
         let plan = self.api.post(&format!("{path}&dry_run=true")).await?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::links::{Link, OWN_LINK, instance_named};
-use super::{BrokerState, DELIVERIES, EVENTS, Life};
+use super::{BrokerState, DELIVERIES, EVENTS, Life, hosted};
 use crate::act::{BROKERS, GROUPS, TOPICS};
 use crate::api::{items, text};
 use crate::history::Feature;
@@ -27,7 +27,7 @@ const STANDING_SUBJECTS: [&str; 5] = ["rehearsal", "delayed", "routes", "other l
 const STANDING_KINDS: [&str; 3] = ["passwords_unknown", "admins_refused", "standby_risks"];
 
 /// The bus creates this topic with its first event.
-const TRACES: &str = "CAUSEWAY_BUS_shop_TRACE";
+pub(super) const TRACES: &str = "CAUSEWAY_BUS_shop_TRACE";
 
 /// Settings that 4.9 lacks.
 const ONLY_OF_5: [&str; 2] = ["timerWheelEnable", "message.type"];
@@ -60,6 +60,7 @@ impl Life {
                 let kind = found["kind"].as_str().unwrap_or(subject);
                 let is_standing = STANDING_SUBJECTS.contains(&subject)
                     || STANDING_KINDS.contains(&kind)
+                    || self.setup.hosted().is_some() && hosted::is_standing(kind, message)
                     || message.split("; ").all(|part| ONLY_OF_5.iter().any(|name| part.contains(name)));
                 if verdict != "ready" && !(is_standing && ["warning", "at_risk"].contains(&verdict)) {
                     findings.push(Finding {
@@ -222,6 +223,9 @@ impl Life {
         if advice.contains("delete one of the links") && link.name == "ring" {
             return Ok(self.api.call("DELETE", "links/ring", &Value::Null).await.is_ok());
         }
+        if advice.contains("create it there") {
+            is_done |= self.provide_hosted().await;
+        }
         if advice.contains("check brokerPermission") {
             is_done |= self.reopen_brokers(link.primary).await;
         }
@@ -318,6 +322,11 @@ impl Life {
         for partition in items(&partitions["items"]).iter().filter(|partition| partition["fault"].is_object()) {
             let (broker, queue) =
                 (text(&partition["source"]["broker"]), partition["source"]["queue"].as_u64().unwrap());
+            let source = &self.instances[instance_named(&stream["source"]["instance"])];
+            if source.brokers[broker_named(broker)] == BrokerState::Down {
+                // Nobody can see where its queue would have to continue.
+                continue;
+            }
             let decision = match text(&partition["fault"]["code"]) {
                 "CWY-0402" => json!({ "skip": {} }),
                 "CWY-0408" if instance_named(&stream["target"]["instance"]) == link.standby => {

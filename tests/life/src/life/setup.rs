@@ -61,6 +61,7 @@ impl Life {
         for group in &GROUPS[..3] {
             self.create_group(group).await;
         }
+        self.provide_hosted().await;
         self.send(TOPICS[0], 12).await;
         self.send(TOPICS[1], 6).await;
         self.consume(GROUPS[0], 3).await;
@@ -107,6 +108,9 @@ impl Life {
         if self.setup.has(Feature::Passwords) {
             rocketmq["access_key"] = json!({ "value": NODE_USER });
             rocketmq["secret"] = json!({ "value": password(instance.password) });
+        }
+        if self.setup.hosted() == Some(at) {
+            rocketmq["hosted"] = self.hosted_settings();
         }
         json!({ "name": name, "region": name, "rocketmq": rocketmq })
     }

@@ -50,7 +50,8 @@ impl Life {
     /// The instances whose own name servers give producers a queue.
     pub(super) async fn open_at(&mut self, topic: &'static str) -> Vec<usize> {
         let mut open = Vec::new();
-        for at in self.links.instances() {
+        // A hosted one cannot be closed.
+        for at in self.links.instances().into_iter().filter(|at| self.setup.hosted() != Some(*at)) {
             let request = frame!(request::GET_ROUTEINFO_BY_TOPIC, topic = topic);
             let route = self.admin.ask(&self.instances[at].addresses.name_server, request).await;
             open.extend(route.is_some_and(|route| !writable(&route, topic).is_empty()).then_some(at));
@@ -77,7 +78,9 @@ impl Life {
             self.may_miss_topics = true;
             self.unsettle();
         }
-        self.topics.insert(topic)
+        self.topics.insert(topic);
+        self.provide_hosted().await;
+        true
     }
 
     /// Owners create the topics that their primary has lost, and that no advice has brought back.
