@@ -14,8 +14,13 @@ fn customer(cloud: &Cluster) -> Access {
     let user = Credentials::new("customer", "customer-secret");
     cloud.admin().create_user(&user);
     let (topic, group): (&[&str], &[&str]) = (&["Pub", "Sub", "Get"], &["Sub", "Get"]);
-    let rights =
-        [("Topic:orders", topic), ("Topic:trial", topic), ("Group:GID_causeway", group), ("Group:billing", group)];
+    let rights = [
+        ("Topic:orders", topic),
+        ("Topic:trial", topic),
+        ("Topic:CAUSEWAY_BUS_shop", topic),
+        ("Group:GID_causeway", group),
+        ("Group:billing", group),
+    ];
     cloud.admin().allow(&user, &rights);
     Access { credentials: Some(user), ..cloud.entrance() }
 }
@@ -82,12 +87,10 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
         assert_eq!(cluster.admin().messages(SOURCE, queues), 500);
     }
     has(&run(&fixture, "migration finish cloud --quiet-seconds 0", true), &["cloud does not show them"]);
-    run(
-        &fixture,
-        "event-stream create trials --rocketmq cloud/trial --type rocketmq --set instance=source --set topic=trials",
-        true,
-    );
-    has(&run(&fixture, "migration finish cloud --quiet-seconds 0", false), &["an event bus uses topic trial"]);
+    // Its topic is not named.
+    fixture.target.admin().create_topic("CAUSEWAY_BUS_shop", 1);
+    run(&fixture, "bus create shop --instance cloud", true);
+    has(&run(&fixture, "migration finish cloud --quiet-seconds 0", false), &["bus uses topic CAUSEWAY_BUS_shop"]);
 }
 
 /// Registers the target of a fixture as the instance `cloud`, behind a stand-in with a namespace.
