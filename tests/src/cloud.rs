@@ -52,7 +52,7 @@ pub fn wait_messages(cluster: &Cluster, topic: &str, queues: u32, count: usize) 
     }
 }
 
-/// How often a group has got each order.
+/// Counts the deliveries of each order to a group.
 #[derive(Default)]
 pub struct Ledger(BTreeMap<usize, usize>);
 

@@ -17,7 +17,7 @@ const TYPES: [(u64, &str); 5] = [(0, "NORMAL"), (1, "FIFO"), (2, "FIFO"), (4, "T
 pub(crate) struct Ons {
     pub(crate) api: Api,
     pub(crate) id: String,
-    /// What brokers have before each name.
+    /// Precedes each name at the brokers.
     pub(crate) prefix: String,
 }
 

@@ -8,7 +8,7 @@ use crate::typed::texts;
 /// Separates a group from one of its topics. Neither name can contain it.
 pub const GROUP_AND_TOPIC: char = ':';
 
-/// What the customer has created at an instance that serves only producers and consumers.
+/// The customer's topics and groups at an instance that serves only producers and consumers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -402,7 +402,7 @@ pub struct InstanceTest {
     pub brokers: Vec<BrokerFacts>,
     /// One row for each thing that was looked at.
     pub findings: Vec<Finding>,
-    /// What Causeway can do there, and what follows if it cannot.
+    /// Capabilities of the instance, with the consequence of each missing one.
     #[serde(default)]
     pub capabilities: Vec<TriedCapability>,
 }
@@ -411,11 +411,11 @@ pub struct InstanceTest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TriedCapability {
-    /// What was tried.
+    /// The capability.
     pub capability: Capability,
     /// `ok` if it works, `failed` if the instance refuses it, and `unknown` if it could not be tried.
     pub verdict: Verdict,
-    /// What follows for streams, links and moves; empty if it works.
+    /// Consequence for streams, links and moves; empty if it works.
     pub consequence: String,
 }
 

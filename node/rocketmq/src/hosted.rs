@@ -1,4 +1,4 @@
-//! What is known of an instance that serves only the requests of producers and consumers. Does no I/O.
+//! Names and routes of an instance that serves only the requests of producers and consumers. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -31,7 +31,7 @@ fn add(fixture: &Fixture, api: &Management, id: &str, secret: &str) -> String {
     )
 }
 
-/// What is left of a request without its names, time and client.
+/// Describes a request without its names, time and client.
 fn form(request: &Request) -> String {
     let (path, query) = request.path.split_once('?').unwrap_or((&request.path, ""));
     let (query, body) = (BTreeSet::from_iter(query.split('&')), serde_json::from_slice::<Value>(&request.body).ok());

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CredentialReferences;
 
-/// What the customer has created at an instance that lists and creates nothing. Names are without its namespace.
+/// Topics and groups that the customer has created at a hosted instance. Names are without its namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hosted {
     /// The consumer group that Causeway reads with.

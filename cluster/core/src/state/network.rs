@@ -25,7 +25,7 @@ impl State {
         self.instances.get(instance).is_some_and(|instance| instance.spec.protocol == Protocol::Grpc)
     }
 
-    /// What the customer has named at an instance that serves only producers and consumers.
+    /// Named topics and groups of an instance that serves only producers and consumers.
     #[must_use]
     pub fn hosted(&self, instance: &Name) -> Option<&Hosted> {
         self.instances.get(instance)?.spec.extensions.hosted.as_ref()

@@ -7,7 +7,7 @@
 //! | all offsets of a broker | [`hosted_offsets`](super::hosted_offsets) |
 //! | anything else | refused as not supported, without a request: vendors refuse it in many ways, and may bill it |
 //!
-//! Where the vendor has an API, [`managed`](super::managed) supplies the names.
+//! [`managed`](super::managed) supplies the names if the vendor has an API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -91,7 +91,7 @@ pub struct AddInstance {
     /// 16 hexadecimal digits by which copies name this cluster; drawn at random without it
     #[arg(long)]
     pub identity: Option<String>,
-    /// What its customer has created.
+    /// Options for a hosted instance.
     #[command(flatten)]
     pub hosted: HostedOptions,
     /// Network paths to it.
@@ -197,7 +197,7 @@ pub struct ChangeInstance {
     /// The RocketMQ cluster, where the name servers know several; '' where they know one again
     #[arg(long)]
     pub cluster: Option<String>,
-    /// What its customer has created.
+    /// Options for a hosted instance.
     #[command(flatten)]
     pub hosted: HostedOptions,
     /// Stop naming a topic or a group of a hosted instance; give it again for each
