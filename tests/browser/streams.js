@@ -41,6 +41,13 @@ async function instances(user) {
   }
   await user.sees("Next, copy one topic");
   await user.check("instances");
+  await user.press("Test qingdao");
+  await user.sees("qingdao passed the test.");
+  await user.fill({ "Topic to try": "ordres" });
+  await user.press("Test with this topic");
+  await user.sees("qingdao failed the test.");
+  await user.check();
+  await user.press("Close");
   await user.press("Edit hohhot");
   await user.fill({ "Name servers": `${settings.hohhot}，` });
   await user.press("Review");

@@ -64,6 +64,15 @@ pub fn group(number: u64) -> String {
 impl Estate {
     /// Creates topics and groups. Each queue gets a message of `body` bytes, which its group has consumed.
     pub fn create(broker: &str, (topics, queues_each): (u64, u64), body: usize) -> Self {
+        Self::create_empty(broker, (topics, queues_each));
+        let mut estate = Self { broker: broker.to_owned(), topics, queues_each, sent: 0, body: vec![b'x'; body] };
+        estate.send(estate.queues(), None);
+        estate.consume_from(0);
+        estate
+    }
+
+    /// Creates only the topics and groups.
+    pub fn create_empty(broker: &str, (topics, queues_each): (u64, u64)) {
         let mut line = connect(broker);
         for numbers in Vec::from_iter(0..topics).chunks(BATCH) {
             create_topics(broker, numbers.iter().copied().map(topic), queues_each);
@@ -71,10 +80,11 @@ impl Estate {
             let body = json!({ "groupConfigList": groups });
             call(&mut line, request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, &json!({}), Some(body)).unwrap();
         }
-        let mut estate = Self { broker: broker.to_owned(), topics, queues_each, sent: 0, body: vec![b'x'; body] };
-        estate.send(estate.queues(), None);
-        estate.consume_from(0);
-        estate
+    }
+
+    /// Sends and consumes at another broker from now on. It has to have copies of all messages.
+    pub fn move_to(&mut self, broker: &str) {
+        broker.clone_into(&mut self.broker);
     }
 
     pub fn queues(&self) -> u64 {

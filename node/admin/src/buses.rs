@@ -30,6 +30,7 @@ use crate::http::answer::{Answer, Error, RequestFault, check_version, json, requ
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::{paging, routing};
+use crate::instances::hosted;
 use crate::state::AppState;
 
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
@@ -147,8 +148,13 @@ async fn change(
 async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u64>, dry_run: bool) -> Answer {
     let id = object.id();
     if dry_run {
-        objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
+        let (instances, view) = (&site.context.instances, site.context.cluster.view());
+        objects::check(site, who, &view, &object, expected)?;
+        if expected.is_none() {
+            hosted::expect_own_group(instances, &view, &object).await?;
+        }
         let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
+        effects.extend(hosted::missing_topics(instances, &view, &object).await);
         let tests = targets::test_changed(site, &object).await;
         let failed_tests = tests.iter().filter(|(failed, _)| *failed).map(|(_, text)| text.clone()).collect();
         effects.extend(tests.into_iter().map(|(_, text)| text));

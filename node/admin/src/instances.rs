@@ -150,6 +150,7 @@ async fn change(
     check_version(&request, instance.version)?;
     let expected = required_version(&request)?;
     let found = alibaba::complete(&site, &mut spec, Some(&instance.spec), query.dry_run).await?;
+    hosted::expect_rights(&site.context.instances, &view, &spec).await?;
     let place = |spec: &InstanceSpec| (spec.cluster.clone(), spec.name_servers.clone());
     if place(&spec) != place(&instance.spec) {
         expect_usable(&site, &spec).await?;

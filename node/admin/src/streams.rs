@@ -211,6 +211,7 @@ async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, path:
             "topic {} and what was copied to {} stay as they are",
             stream.spec.source.topic, stream.spec.target.topic
         ),
+        "a new stream or link between these topics copies those messages again, unless it starts later".to_owned(),
     ];
     Ok(json(&ChangePlan { dry_run: query.dry_run, effects }))
 }

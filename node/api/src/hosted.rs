@@ -87,3 +87,21 @@ pub enum Capability {
     /// See open transactions.
     Transactions,
 }
+
+impl Capability {
+    /// In the order of the variants.
+    pub const ALL: [Self; 12] = [
+        Self::List,
+        Self::Create,
+        Self::Close,
+        Self::Pull,
+        Self::Send,
+        Self::BatchSend,
+        Self::ReadOffsets,
+        Self::WriteOffsets,
+        Self::SeeConsumers,
+        Self::SeeProducers,
+        Self::Timers,
+        Self::Transactions,
+    ];
+}

@@ -164,6 +164,9 @@ pub async fn look(
     look_with(instances, view, link, scope, None, board).await
 }
 
+/// Value of a group that a hosted instance may have, and that its settings do not name.
+pub(crate) const NOT_NAMED: &str = "not named";
+
 /// Like [`look`]. `file` has the users of a primary with access control 1.0.
 ///
 /// # Errors
@@ -188,10 +191,15 @@ pub async fn look_with(
         }
         let is_change = |found: &&mut Difference| matches!(found.remedy, Remedy::Align(_));
         for found in look.differences.iter_mut().filter(|_| ends.target.is_hosted()).filter(is_change) {
-            found.remedy = Remedy::ByHand(match ends.target.is_managed() {
-                true => format!("{standby} is hosted: change it there"),
-                false => format!("{standby} is hosted: change it there, and name new groups with --group"),
-            });
+            let is_group = matches!(found.remedy, Remedy::Align(Change::CreateGroup(_)));
+            found.remedy = Remedy::ByHand(format!("{standby} is hosted: change it there"));
+            if is_group && !ends.target.is_managed() {
+                (found.at_standby, found.why) = (NOT_NAMED.to_owned(), "it gets no offsets there".to_owned());
+                found.remedy = Remedy::ByHand(format!(
+                    "create it at {standby}, and name it: causeway instance change {standby} --group {}",
+                    found.setting.of
+                ));
+            }
         }
         look.differences.sort_by(|one, other| one.setting.cmp(&other.setting));
         look.has_more = cut(&mut look.differences, MOST_DIFFERENCES);

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
+pub use causeway_rocketmq::MESSAGE_TYPE;
+
 use crate::topic_name::LIGHT_QUEUE_PREFIX;
 
-/// Attribute with the type of a topic's messages.
-pub const MESSAGE_TYPE: &str = "message.type";
 /// Attribute with the format of a topic's queues.
 pub const QUEUE_TYPE: &str = "queue.type";
 /// Attribute that controls the removal of old messages.

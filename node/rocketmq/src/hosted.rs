@@ -61,6 +61,10 @@ impl SeenRoutes {
         self.lock().values().filter_map(|(_, route)| route.clone()).collect()
     }
 
+    pub(crate) fn first(&self, is_wanted: impl Fn(&Route) -> bool) -> Option<Arc<Route>> {
+        self.lock().values().filter_map(|(_, route)| route.as_ref()).find(|route| is_wanted(route)).cloned()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Answers> {
         self.routes.lock().unwrap_or_else(PoisonError::into_inner)
     }

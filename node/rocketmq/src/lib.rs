@@ -58,7 +58,7 @@ pub use client::pull::{Pull, PullRequest, Subscription};
 pub use client::rights::{Action, MissingRight, Resource, Right};
 pub use client::send::{Content, Delay, OutgoingBatch, Permit};
 pub use client::survey::QueueExtent;
-pub use client::topic::{BrokerTopic, TopicSettings, TopicTable};
+pub use client::topic::{BrokerTopic, MESSAGE_TYPE, TopicSettings, TopicTable};
 pub use client::transactions::OpenTransactions;
 pub use client::undelivered::Undelivered;
 pub use credentials::LiveCredentials;

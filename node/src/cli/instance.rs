@@ -133,8 +133,22 @@ fn add(session: &mut Session, add: AddInstance, input: &mut dyn BufRead) -> Resu
             instance.name
         ));
     }
+    if body.rocketmq.hosted.is_some_and(|hosted| !hosted.topics.is_empty()) {
+        warn_of_missing_topics(session, &body.name);
+    }
     session.screen.line(format!("  try it: causeway instance test {}", instance.name));
     Ok(Exit::Done)
+}
+
+/// Warns of named topics that a hosted instance does not have. It is only a hint, so errors are ignored.
+pub(super) fn warn_of_missing_topics(session: &mut Session, name: &str) {
+    let answer = session.api.post(&format!("/v1/instances/{}:test", segment(name)), None::<&Value>);
+    let Ok(test) = answer.and_then(|answer| session.api.read::<InstanceTest>(&answer)) else { return };
+    for found in
+        test.findings.iter().filter(|found| (found.kind, found.verdict) == (FindingKind::Topic, Verdict::Failed))
+    {
+        session.screen.line(format!("  warning: {}: {}", found.subject, found.message));
+    }
 }
 
 /// Another instance with a name server of this one. It is only a hint, so errors are ignored.

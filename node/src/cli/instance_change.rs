@@ -12,7 +12,7 @@ use crate::cli::Session;
 use crate::cli::args::{ChangeInstance, Format};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
-use crate::cli::instance::secrets;
+use crate::cli::instance::{secrets, warn_of_missing_topics};
 use crate::cli::stream_text::{effects, query};
 
 /// Executes the command.
@@ -27,6 +27,7 @@ pub fn execute(session: &mut Session, change: ChangeInstance, input: &mut dyn Bu
     let answer = session.api.get(&one)?;
     let now: InstanceView = session.api.read(&answer)?;
     let (version, dry_run) = (now.version, change.change.dry_run);
+    let has_names = !change.hosted.topics.is_empty();
     let body = changed(now, change, input)?;
     let answer: Value = session.api.put(&format!("{one}{}", query(dry_run)), version, &body)?;
     if dry_run {
@@ -37,6 +38,9 @@ pub fn execute(session: &mut Session, change: ChangeInstance, input: &mut dyn Bu
         return Ok(Exit::Done);
     }
     session.screen.line(format!("instance {} is changed; its streams reconnect", body.name));
+    if has_names {
+        warn_of_missing_topics(session, &body.name);
+    }
     session.screen.line(format!("  try it: causeway instance test {}", body.name));
     Ok(Exit::Done)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use causeway_tests::brokers::tls::TlsFiles;
 use causeway_tests::brokers::{Access, Acl, ClusterSettings, Credentials, Version};
 use causeway_tests::cloud::management::{ACCOUNT, ID_OF_5, KEY, Management, QUEUES, SECRET, TOKEN, signed_headers};
 use causeway_tests::cloud::vendor::{NAMESPACE, Vendor};
@@ -10,7 +11,8 @@ use causeway_tests::cloud::{Ledger, has, run, wait_messages, wait_synced};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::link::{READINESS, wait};
 use causeway_tests::orders::messages;
-use causeway_tests::web::Request;
+use causeway_tests::scenario::node::{Node, NodeSettings};
+use causeway_tests::web::{Request, Response, Web};
 use causeway_tests::{java, python};
 use serde_json::{Value, json};
 
@@ -87,6 +89,7 @@ fn an_instance_of_5_0_gets_its_topics_and_groups_and_is_used_without_its_api() {
     api.resources().groups.insert("GID_other".to_owned());
     let stream = run(&fixture, "stream create one --from source/orders --to cloud/orders --dry-run", true);
     has(&stream, &["topic orders would be created at cloud, which can cost money"]);
+    has(&run(&fixture, "bus create shop --instance cloud --dry-run", true), &["BUS_shop would be created at cloud"]);
     let plan = run(&fixture, "link create dr --from source --to cloud --dry-run", true);
     has(&plan, &["which can cost money: orders", "groups would be created at cloud: GID_billing"]);
     assert!(!api.resources().topics.contains_key(SOURCE));
@@ -144,4 +147,24 @@ fn an_instance_of_4_0_is_closed_when_its_applications_leave() {
     ledger.consume(&own, (SOURCE, GROUP), None);
     ledger.expect_each_once(260);
     expect_requests_of_the_sdk(&api, NAMESPACE, 8);
+}
+
+#[test]
+fn the_api_is_trusted_by_the_authorities_of_the_system() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = TlsFiles::create(&folder.path().join("tls"));
+    let api = Web::with_tls(Some(&files), |_| Response::new(404, json!({ "Code": "Instance.NotFound" })));
+    for (name, is_trusted) in [("distrusting", false), ("trusting", true)] {
+        let authority = is_trusted.then(|| ("SSL_CERT_FILE".to_owned(), files.authority.display().to_string()));
+        let environment = [("KEY".to_owned(), KEY.to_owned())].into_iter().chain(authority).collect();
+        let node = Node::start(&folder.path().join(name), &NodeSettings { environment, ..NodeSettings::default() });
+        let add = format!(
+            "causeway instance add cloud --region cn-hangzhou --alibaba-instance {ID_OF_5} --alibaba-endpoint {} \
+             --access-key env:KEY --secret env:KEY",
+            api.url("")
+        );
+        let printed = String::from_utf8(node.shell(&add, &[]).stderr).unwrap();
+        assert!(printed.contains(if is_trusted { "Instance.NotFound" } else { "certificate" }), "{printed}");
+        assert_eq!(api.requests().len(), usize::from(is_trusted));
+    }
 }

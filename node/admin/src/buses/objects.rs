@@ -22,6 +22,7 @@ use causeway_dr::links::bus_topics;
 use crate::http::answer::{Error, RequestFault};
 use crate::http::body::read_json;
 use crate::http::identity::Identity;
+use crate::instances::hosted;
 use crate::state::AppState;
 
 /// Timeout for reading the ends of queues. Without them, a new reader begins by time.
@@ -167,6 +168,9 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
     };
     if let Some(bus) = own_bus.filter(|_| expected.is_none()) {
         buses.topics().ensure(&view.primary_of(&bus.topic), bus.queues).await?;
+    }
+    if expected.is_none() {
+        hosted::expect_own_group(&site.context.instances, &view, &object).await?;
     }
     let topic_of = |bus| view.catalog.buses.get(bus).map(|bus| &bus.spec.topic);
     let (named, origin) = match &object {

@@ -1,8 +1,9 @@
 // Instances: add, probe, test, edit.
 
 import { list, may, mayAll, names, path, read, send } from "./api.js";
-import { change, prepared, remove, report, saving } from "./change.js";
+import { change, dialog, prepared, remove, saving } from "./change.js";
 import { el, put, update } from "./elements.js";
+import { Form, submitting } from "./form.js";
 import * as format from "./format.js";
 import { actionColumn, actions, aside, button, code, fill, findings, heading, link, notice, table } from "./parts.js";
 import { t } from "./texts.js";
@@ -33,12 +34,7 @@ export default async function show(page) {
     [t("Streams"), ({ name, streams }) => link(`/streams?search=${name}/`, format.streams(streams.length)), "number"],
     may("operator") &&
       actionColumn(({ name }) => [
-        button(
-          t("Test"),
-          () => report(t("Test of {}", name), t("Asking the instance …"), () => test(name)),
-          "quiet",
-          name,
-        ),
+        button(t("Test"), () => testing(name), "quiet", name),
         el("a", { href: `#/messages?instance=${name}`, "aria-label": `${t("Messages")} ${name}` }, t("Messages")),
         mayAll("admin") && [
           button(
@@ -72,16 +68,38 @@ export default async function show(page) {
   page.remember({});
 }
 
-async function test(name) {
+// Tests an instance at once, and again with a topic if the user names one.
+function testing(name) {
+  const [body, close] = dialog(t("Test of {}", name));
+  const result = el("div", { class: "stack" });
+  const form = new Form([
+    { path: "topic", label: t("Topic to try"), required: true },
+    { path: "round_trip", label: t("Store three messages there, and read them back"), kind: "check" },
+  ]);
+  const run = (query) => fill(result, t("Asking the instance …"), () => test(name, query));
+  const again = el("button", { type: "submit" }, t("Test with this topic"));
+  const leave = button(t("Close"), close);
+  put(
+    body,
+    result,
+    submitting(() => run(form.read()), {}, form.node, actions(again, leave)),
+  );
+  leave.focus();
+  run();
+}
+
+async function test(name, query) {
   const {
     passed,
     findings: found,
     capabilities,
-  } = await send({ method: "POST", to: path`/v1/instances/${name}:test` });
+  } = await send({ method: "POST", to: path`/v1/instances/${name}:test`, query });
   const limits = capabilities.filter(({ verdict }) => verdict === "failed");
+  const returned = capabilities.some(({ capability, verdict }) => capability === "send" && verdict === "ok");
   return [
     notice(passed ? "ok" : "failed", passed ? t("{} passed the test.", name) : t("{} failed the test.", name)),
     findings(found),
+    returned && el("p", {}, t("A message was stored and read back.")),
     limits.length > 0 && [
       el("p", {}, t("Causeway has fewer rights there than an administrator:")),
       el(

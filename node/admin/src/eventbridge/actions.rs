@@ -27,6 +27,7 @@ use crate::http::answer::{Error, RequestFault};
 use crate::http::identity::Identity;
 use crate::http::permission;
 use crate::http::scope::ends;
+use crate::instances::hosted;
 use crate::state::AppState;
 use crate::streams::{command_for, status};
 use crate::validate;
@@ -153,6 +154,7 @@ impl Action<'_> {
         self.who.expect_topics(&instances.view, ends(&request))?;
         let spec = self.checked(validate::new_stream(&request, &instances.view, clock::now()))?;
         instances.register(self.site, self.who).await?;
+        hosted::expect_own_groups(&self.site.context.instances, &spec).await?;
         self.change(Command::PutStream { spec, before: ExpectedStream::Missing(DesiredState::Ready) }).await?;
         tracing::info!(stream = %name, user = %self.who.user, "an event streaming was created");
         Ok(Some(self.created(&name)))

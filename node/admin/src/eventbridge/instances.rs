@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use causeway_api::instance::{CreateInstance, RocketmqSettings, SecretInput, SecretText};
-use causeway_core::instance::{CredentialReferences, CredentialSource, Instance, Protocol};
+use causeway_core::instance::{AlibabaVersion, CredentialReferences, CredentialSource, Instance, Protocol};
 use causeway_core::name::Name;
 use causeway_core::network::Network;
 use causeway_core::state::State;
@@ -133,7 +133,9 @@ impl End {
             let has_id = |known: &&Instance| known.spec.extensions.alibaba.as_ref().is_some_and(|own| own.id == id);
             let known = known.or_else(|| view.instances.values().find(has_id));
             let instance = known.ok_or_else(|| {
-                let why = format!("no instance {id} is registered; register it with: causeway instance add {id}");
+                let add =
+                    AlibabaVersion::of(id).map_or_else(|| id.to_owned(), |_| format!("NAME --alibaba-instance {id}"));
+                let why = format!("no instance {id} is registered; register it with: causeway instance add {add}");
                 self.fault("InstanceId", &why)
             })?;
             if !servers.is_empty() && servers != of(instance) {
@@ -294,6 +296,8 @@ pub(super) fn endpoint(instance: &Instance) -> String {
 
 #[cfg(test)]
 mod tests {
+    use causeway_core::instance::Alibaba;
+
     use super::*;
     use crate::http::scope::Scope;
     use crate::tests::{name, secret_store, two_streams};
@@ -357,6 +361,17 @@ mod tests {
         ] {
             assert!(matches!(found(&ask), Ok(Found::Registered(found)) if found == name("qingdao")), "{ask:?}");
         }
+    }
+
+    #[test]
+    fn an_instance_of_alibaba_cloud_is_found_by_its_id() {
+        let ((_directory, secrets), mut view) = (secret_store(), two_streams());
+        let ask = end(|source| source.instance_id = Some("rmq-cn-1".to_owned()));
+        assert!(found(&ask).unwrap_err().ends_with("instance add NAME --alibaba-instance rmq-cn-1"));
+        let alibaba = Alibaba { id: "rmq-cn-1".to_owned(), endpoint: String::new(), account: None };
+        view.instances.get_mut(&name("hohhot")).unwrap().spec.extensions.alibaba = Some(alibaba);
+        let found = ask.find(&view, &secrets, &name("here"), &Identity::administrator(name("ann")));
+        assert!(matches!(found, Ok(Found::Registered(found)) if found == name("hohhot")));
     }
 
     #[test]

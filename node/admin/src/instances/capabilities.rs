@@ -1,5 +1,6 @@
 //! Finds out what Causeway can do at an instance, by trying it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use causeway_api::hosted::Capability;
@@ -27,6 +28,7 @@ const NOT_CLOSED: &str = "not tried, because it stops producers: the management 
 
 /// The result of one attempt, with the reason if it says nothing.
 type Attempt = Result<bool, String>;
+type Attempts = BTreeMap<Capability, Attempt>;
 
 /// The clients of an instance. They differ if it is hosted: `plain` also sends the requests of administrators.
 pub(super) struct Clients<'a> {
@@ -68,36 +70,17 @@ pub(super) async fn try_all(clients: &Clients<'_>, topic: Option<&str>, round_tr
         None => Err(NEEDS_TOPIC.to_owned()),
     };
     let queue = queue.and_then(|route| route.readable_queues().into_iter().next().ok_or(NEEDS_TOPIC.to_owned()));
-    let mut attempts = vec![(List, works(plain.topics().await, |_| true))];
-    match &queue {
-        Ok(queue) => attempts.extend(at_queue(clients, queue, round_trip).await),
-        Err(why) => attempts.extend(
-            [
-                Create,
-                Close,
-                Pull,
-                Send,
-                BatchSend,
-                ReadOffsets,
-                WriteOffsets,
-                SeeConsumers,
-                SeeProducers,
-                Timers,
-                Transactions,
-            ]
-            .map(|capability| (capability, Err(why.clone()))),
-        ),
-    }
+    let mut attempts = match &queue {
+        Ok(queue) => at_queue(clients, queue, round_trip).await,
+        Err(why) => Capability::ALL.into_iter().map(|capability| (capability, Err(why.clone()))).collect(),
+    };
     if let Some(api) = own.management() {
         let close = if api.can_close() { Err(NOT_CLOSED.to_owned()) } else { Ok(false) };
-        attempts.retain(|(capability, _)| !matches!(capability, List | Create | Close));
-        attempts.extend([
-            (List, works(api.topics().await, |_| true)),
-            (Create, Err(NOT_CREATED.into())),
-            (Close, close),
-        ]);
+        let lists = works(api.topics().await, |_| true);
+        attempts.extend([(List, lists), (Create, Err(NOT_CREATED.into())), (Close, close)]);
+    } else {
+        attempts.insert(List, works(plain.topics().await, |_| true));
     }
-    attempts.sort();
     let tried = |(capability, attempt): (Capability, Attempt)| {
         let is_unused = own.is_hosted() && matches!(capability, SeeProducers | Timers | Transactions)
             || own.is_hosted() && !own.is_managed() && matches!(capability, List | Create | Close);
@@ -112,7 +95,7 @@ pub(super) async fn try_all(clients: &Clients<'_>, topic: Option<&str>, round_tr
     attempts.into_iter().map(tried).collect()
 }
 
-async fn at_queue(Clients { own, plain }: &Clients<'_>, queue: &Queue, round_trip: bool) -> Vec<(Capability, Attempt)> {
+async fn at_queue(Clients { own, plain }: &Clients<'_>, queue: &Queue, round_trip: bool) -> Attempts {
     use Capability::*;
     let (broker, group) = (&*queue.broker, own.own_group());
     // Behind a proxy, a client knows a broker only from a route.
@@ -133,7 +116,7 @@ async fn at_queue(Clients { own, plain }: &Clients<'_>, queue: &Queue, round_tri
         Box::pin(plain.open_transactions_within(broker, TRANSACTIONS_TIMEOUT)),
     );
     let (creates, timers) = (works(creates, |missing| missing.is_empty()), works(timers, |count| count.is_some()));
-    let mut attempts = vec![
+    let mut attempts = Attempts::from([
         (Create, creates.clone()),
         (Close, creates),
         (Pull, works(pulls, |()| true)),
@@ -143,8 +126,8 @@ async fn at_queue(Clients { own, plain }: &Clients<'_>, queue: &Queue, round_tri
         // A proxy tells the end of any queue, and shows no half messages.
         (Transactions, works(transactions, |open| open.is_some() && timers != Ok(false))),
         (Timers, timers),
-    ];
-    let can_read = attempts.contains(&(Pull, Ok(true)));
+    ]);
+    let can_read = attempts.get(&Pull) == Some(&Ok(true));
     if round_trip && can_read {
         attempts.extend([
             (Send, returns(own, queue, 1).await),

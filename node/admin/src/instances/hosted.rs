@@ -7,17 +7,20 @@ use std::time::Duration;
 
 use causeway_api::instance::{Finding, FindingKind, Verdict};
 use causeway_api::link::PlannedTopic;
+use causeway_core::bus::Object;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::{Hosted, InstanceSpec};
 use causeway_core::link::{Link, LinkSpec};
 use causeway_core::name::Name;
+use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::StreamSpec;
+use causeway_core::topic::Endpoint;
 use causeway_dr::links::client_and_masters;
 use causeway_dr::links::scope::all_topics_at;
 use causeway_dr::text::{counted, named};
 use causeway_dr::topics::ways;
-use causeway_replication::namespace::{bare, within};
+use causeway_replication::namespace::{bare, shown, within};
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::{Class, Client, Error as Failure, Queue};
 use causeway_runtime::connections::{ClientPool, Purpose};
@@ -27,7 +30,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use crate::http::answer::{Error, RequestFault};
-use crate::instances::probe::{failure, row};
+use crate::instances::probe::{client_of, failure, row};
 
 /// Streams and links can be created while their instances are away.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,18 +48,87 @@ pub(crate) async fn expect_own_groups(instances: &Arc<ClientPool>, spec: &Stream
         ("source.instance", spec.source_route(), &spec.source),
         ("target.instance", spec.target_route(), &spec.target),
     ];
-    let asked = ends.map(|(field, way, end)| async move {
+    expect_readable(instances, ends).await
+}
+
+/// The same for the topics that a bus, source or event stream reads.
+pub(crate) async fn expect_own_group(instances: &Arc<ClientPool>, view: &State, object: &Object) -> Result<(), Error> {
+    let read = match object {
+        Object::Bus(bus) => Some(&bus.topic),
+        Object::Source(source) => source.origin.topic(),
+        Object::Stream(stream) => stream.source.topic(),
+        _ => None,
+    };
+    let read = read.map(|named| view.primary_of(named));
+    expect_readable(instances, read.iter().map(|end| ("instance", (&end.instance).into(), end))).await
+}
+
+async fn expect_readable<'a>(
+    instances: &Arc<ClientPool>,
+    ends: impl IntoIterator<Item = (&'static str, InstanceRoute<'a>, &'a Endpoint)>,
+) -> Result<(), Error> {
+    let asked = ends.into_iter().map(|(field, way, end)| async move {
         let client = instances.connect(way, Purpose::Lookup).await.ok()?;
-        let route = client.route(&end.topic).await.ok().filter(|route| route.is_proxied || client.is_hosted())?;
-        let refused = client.expect_consumable(route.readable_queues().first()?, client.own_group()).await.err()?;
         let (at, group) = (&end.instance, client.own_group());
         let why = format!(
             "{at} does not have consumer group {group}; create a group for Causeway there, and name it: causeway \
              instance change {at} --own-group GROUP"
         );
-        (refused.class() == Some(Class::GroupMissing)).then(|| RequestFault::of(ErrorCode::InstanceRefused, field, why))
+        lacks_own_group(&client, &end.topic).await?.then(|| RequestFault::of(ErrorCode::InstanceRefused, field, why))
     });
     refuse(join_all(asked.map(|asked| timeout(TIMEOUT, asked))).await.into_iter().flatten())
+}
+
+/// `None` if that is not known.
+async fn lacks_own_group(client: &Client, topic: &str) -> Option<bool> {
+    let route = client.route(topic).await.ok().filter(|route| route.is_proxied || client.is_hosted())?;
+    let answer = client.expect_consumable(route.readable_queues().first()?, client.own_group()).await;
+    Some(answer.is_err_and(|error| error.class() == Some(Class::GroupMissing)))
+}
+
+/// Names the topics that a bus, rule or event stream would write to, and that a hosted instance does not have.
+pub(crate) async fn missing_topics(instances: &Arc<ClientPool>, view: &State, object: &Object) -> Vec<String> {
+    let written = match object {
+        Object::Bus(bus) => {
+            [Some(bus.topic.clone()), bus.traces.then(|| bus.trace_topic())].into_iter().flatten().collect()
+        }
+        Object::Stream(stream) => {
+            stream.target.topics().cloned().chain(stream.own_bus().map(|bus| bus.topic.clone())).collect()
+        }
+        Object::Rule(_) => object.topics().into_iter().cloned().collect(),
+        _ => BTreeSet::new(),
+    };
+    let used = written.iter().map(|named| view.primary_of(named)).filter(|end| view.hosted(&end.instance).is_some());
+    let asked = used.map(|Endpoint { instance, topic }| async move {
+        let route = async { instances.connect(&instance, Purpose::Lookup).await.ok()?.route(&topic).await.err() };
+        let error = timeout(TIMEOUT, route).await.ok().flatten();
+        let topic = shown(view, instance.as_str(), &topic);
+        matches!(error, Some(Failure::TopicMissing { .. })).then(|| match view.named_only(&instance) {
+            Some(_) => {
+                format!("topic {topic} does not exist at {instance}, where Causeway creates none: create it there")
+            }
+            None => format!("topic {topic} would be created at {instance}, which can cost money"),
+        })
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Refuses to end the settings of a hosted instance if its streams or links would stop.
+pub(super) async fn expect_rights(instances: &Arc<ClientPool>, view: &State, spec: &InstanceSpec) -> Result<(), Error> {
+    let (at, was_hosted) = (&spec.name, view.hosted(&spec.name).is_some());
+    let mut ends = view.streams.values().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
+    let used = ends.find(|end| end.instance == *at).filter(|_| was_hosted && spec.extensions.hosted.is_none());
+    let Some(Endpoint { topic, .. }) = used else { return Ok(()) };
+    let Ok(client) = client_of(instances, spec.clone()).await else { return Ok(()) };
+    let is_refused = async {
+        let is_linked = view.links.values().any(|link| link.has(at));
+        is_linked && client.brokers().await.is_err_and(|error| error.class() == Some(Class::NotSupported))
+            || lacks_own_group(&client, topic).await == Some(true)
+    };
+    let is_refused = timeout(TIMEOUT, is_refused).await.unwrap_or_default();
+    client.close().await;
+    let why = format!("{at} gives only the rights of a customer, so its streams would stop: keep it hosted");
+    refuse([is_refused.then(|| RequestFault::of(ErrorCode::InstanceInUse, "rocketmq.hosted", why))])
 }
 
 /// Refuses a link whose instance lists no brokers, and has no topics named in their place.

@@ -12,7 +12,7 @@ use super::cluster::by_hand;
 use super::{Counts, Finding, Goal, Private, Question, Streams};
 use crate::context::Asker;
 use crate::observe::{Fact, Facts};
-use crate::settings::Difference;
+use crate::settings::{Difference, NOT_NAMED};
 use crate::text::{counted, is_or_are, joined, named};
 
 /// Maximum number of details that a finding spells out.
@@ -133,7 +133,9 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         SettingsDiffer(differences) => {
             listed(differences.iter().map(|Difference { setting, at_primary, at_standby, why, .. }| {
-                if setting.name == "exists" && at_primary == "true" {
+                if at_standby == NOT_NAMED {
+                    return format!("{} is not named at {to}: {why}", setting.of);
+                } else if setting.name == "exists" && at_primary == "true" {
                     return format!("{} is missing at brokers of {to}: {why}", setting.of);
                 }
                 let what =
@@ -266,14 +268,16 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
     let follow_group = |group: &str| {
         format!("unless its own consumers have read them at {to}: causeway link follow-group {name} {group}")
     };
+    let lacks_queues = facts.instances.proof.known().is_some_and(|proof| proof.lacks_queues);
     Some(match finding {
         PrimaryBrokersAway(away, _) => start_or_retire(from, away.first()?),
         StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
         PrimaryAway(_) | RuleWaits(_) => format!("if {from} is lost: causeway link failover {name} --to {to}"),
         PrimaryUnopened(_) | PrimaryUnknown(_) | TopicsUnknown(_) => format!("causeway instance test {from}"),
-        StandbyImpaired(_) if facts.instances.proof.known().is_some_and(|proof| proof.lacks_queues) => {
-            format!("causeway link drift {name}")
+        StandbyUnusable(_) | StandbyImpaired(_) if lacks_queues && view.hosted(to).is_some() => {
+            format!("if the vendor has removed queues: causeway link refill {name}")
         }
+        StandbyImpaired(_) if lacks_queues => format!("causeway link drift {name}"),
         StandbyAway(_) | StandbyUnusable(_) | StandbyImpaired(_) | StandbyUnknown(_) | StandbyRisks(_)
         | StandbyEmpty | RtoMissed(_) => format!("causeway instance test {to}"),
         LinkPaused => format!("causeway link resume {name}"),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::StreamId;
+use causeway_core::link::GroupTopic;
 use causeway_core::name::Name;
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::rules::Rules;
@@ -191,13 +192,19 @@ impl Copied {
             let link = view.link_of_stream(stream).filter(|link| !expired.is_empty() && link.is_closed(&self.instance));
             self.to_refill = link.map(|link| link.spec.name.clone());
         }
-        let moved = view.link_of_stream(stream).filter(|link| !link.is_closed(&self.instance));
+        // The link has judged the offsets of a group that it moved there. One that never left has its own.
+        let is_at_home = |name: &String| {
+            view.link_of_stream(stream).zip(stream.link.as_ref()).is_some_and(|(link, member)| {
+                let place = GroupTopic { group: name.clone(), topic: member.topic.clone() };
+                is_kept(link, name) && (!link.is_closed(&self.instance) || link.has_stayed(&place))
+            })
+        };
         let mut map = OffsetMap::new(cluster, id, partition);
         for name in &topic.groups {
             let offset = |survey: &Survey, queue| survey.groups.get(name)?.offsets.get(queue).copied();
             let Some(there) = offset(target, &copies.queue) else { continue };
-            let is_doubtful = offset(old, source).is_some_and(|next| next < checkpoint.source_next)
-                && !moved.is_some_and(|link| is_kept(link, name));
+            let is_doubtful =
+                offset(old, source).is_some_and(|next| next < checkpoint.source_next) && !is_at_home(name);
             let next = if is_doubtful { map.passed(&copies, checkpoint, there).await? } else { 0 };
             self.groups.insert(name.clone(), next);
         }

@@ -1,9 +1,10 @@
 //! Lists the remainders at the old instance outside the queues of its topics. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use causeway_api::clients::ClientKind;
 use causeway_api::migration::{Remainder, RemainderKind as Kind};
+use causeway_core::bus::Object;
 use causeway_core::format::counted;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Direction;
@@ -13,6 +14,7 @@ use causeway_core::time_text::time;
 use causeway_replication::namespace;
 use causeway_replication::topic_name::{DEAD_LETTER_PREFIX, RETRY_PREFIX};
 use causeway_rocketmq::Undelivered;
+use causeway_runtime::connections::known_brokers::aliases;
 
 use super::finish::{Facts, Options};
 use super::survey::POPS_PREFIX;
@@ -48,7 +50,7 @@ impl Facts {
     }
 }
 
-/// Links and buses that still depend on the instance.
+/// Links, buses, sources, rules and event streams that still depend on the instance.
 pub(super) fn in_use(view: &State, Options { old, links, .. }: &Options, facts: &Facts) -> Vec<Remainder> {
     let mut found = Vec::new();
     for (name, link) in view.links.iter().filter(|(name, _)| links.is_empty() || links.contains(name)) {
@@ -63,13 +65,25 @@ pub(super) fn in_use(view: &State, Options { old, links, .. }: &Options, facts: 
             found.push(remainder(Kind::NotSwitched, message, advice));
         }
     }
-    let of_buses = bus_topics::at(view, old).into_iter().map(|topic| namespace::shown(view, old.as_str(), &topic));
+    let (of_buses, shown) = (bus_topics::at(view, old), |topic: &String| namespace::shown(view, old.as_str(), topic));
     // Buses need no names at a hosted instance.
     let may_exist =
         |topic: &String| facts.old.topics.contains_key(topic) || links.is_empty() && view.named_only(old).is_some();
-    for topic in of_buses.filter(|topic| may_exist(topic) && facts.includes_topic(topic)) {
+    let is_included = |topic: &String| may_exist(topic) && facts.includes_topic(topic);
+    for topic in of_buses.iter().map(shown).filter(is_included) {
         let message = format!("an event bus uses topic {topic} at {old}");
         found.push(Remainder { topic: Some(topic), ..remainder(Kind::Client, message, "move or delete that bus") });
+    }
+    let here = aliases(view, old);
+    for object in view.catalog.objects().filter(|object| !matches!(object, Object::Bus(_))) {
+        // Topics of links are used at their primary.
+        let used = BTreeSet::from_iter(object.topics().into_iter().filter(|end| view.link_of(end).is_none()));
+        let used = used.into_iter().filter(|end| here.contains(&end.instance) && !of_buses.contains(&end.topic));
+        for topic in used.map(|end| shown(&end.topic)).filter(is_included) {
+            let message = format!("{} uses topic {topic} at {old}", object.id());
+            let advice = "give it a topic of the new instance, or delete it";
+            found.push(Remainder { topic: Some(topic), ..remainder(Kind::Client, message, advice) });
+        }
     }
     found
 }

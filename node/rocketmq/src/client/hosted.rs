@@ -155,10 +155,9 @@ impl Client {
 
     /// Fails unless a broker itself answers. A proxy does so in any case.
     pub(super) async fn ping(&self, broker: &str) -> Result<(), Error> {
-        let routes = self.seen().all();
-        let route = routes.iter().find(|route| route.broker(broker).is_some()).or(routes.first());
+        let route = self.seen().first(|route| route.broker(broker).is_some()).or_else(|| self.seen().first(|_| true));
         let named = self.hosted().and_then(|hosted| hosted.topics.first()).map_or("", String::as_str);
-        let topic = route.map_or(named, |route| &route.topic);
+        let topic = route.as_ref().map_or(named, |route| &route.topic);
         let mut fields = queue_fields(&Queue { topic: topic.into(), broker: broker.into(), id: 0 });
         fields.push("consumerGroup", self.own_group());
         match self.ask_master_named(broker, request::QUERY_CONSUMER_OFFSET, fields).await {

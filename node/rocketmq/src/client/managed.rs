@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Client;
-use super::topic::TopicSettings;
+use super::topic::{MESSAGE_TYPE, TopicSettings};
 use crate::error::Error;
 use crate::management::{Delivery, Managed, Management, Subscriptions};
 use crate::route::Route;
@@ -29,8 +29,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// A change has to show in the route within so many pauses. Proxies keep a route for 20 s.
 const ROUTE_PAUSE: Duration = Duration::from_secs(1);
 const ROUTE_PAUSES: usize = 25;
-
-const MESSAGE_TYPE: &str = "message.type";
 
 impl Client {
     /// True if a vendor's API lists and creates its topics and groups.

@@ -19,6 +19,9 @@ use crate::wire::code::request;
 use crate::wire::frame::{Fields, Frame};
 use crate::wire::json;
 
+/// Attribute with the type of a topic's messages.
+pub const MESSAGE_TYPE: &str = "message.type";
+
 /// Required by the request but not used by the broker.
 const AUTO_CREATE_KEY: &str = "TBW102";
 

@@ -38,10 +38,15 @@ impl Life {
     /// Creates the topics and groups in use at all brokers of the hosted instance. Returns true if any was missing.
     /// A vendor does that for a broker that it starts.
     pub(super) async fn provide_hosted(&mut self) -> bool {
+        self.provide_hosted_with(None).await
+    }
+
+    /// Also creates a topic that is no longer in use.
+    pub(super) async fn provide_hosted_with(&mut self, deleted: Option<&'static str>) -> bool {
         let Some(at) = self.setup.hosted() else { return false };
         let mut was_missing = false;
         for address in self.addresses(at) {
-            for topic in Vec::from_iter(self.topics.iter().chain(self.topics_of_bus()).copied()) {
+            for topic in Vec::from_iter(self.topics.iter().chain(self.topics_of_bus()).copied().chain(deleted)) {
                 if self.shape(&address, topic).await.is_none() {
                     self.put_topic(&address, topic, [QUEUES, QUEUES, 6]).await;
                     was_missing = true;

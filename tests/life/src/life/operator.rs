@@ -224,7 +224,8 @@ impl Life {
             return Ok(self.api.call("DELETE", "links/ring", &Value::Null).await.is_ok());
         }
         if advice.contains("create it there") {
-            is_done |= self.provide_hosted().await;
+            let named = TOPICS.into_iter().find(|topic| advice.contains(&format!("topic {topic} does not exist")));
+            is_done |= self.provide_hosted_with(named).await;
         }
         if advice.contains("check brokerPermission") {
             is_done |= self.reopen_brokers(link.primary).await;

@@ -50,9 +50,11 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
         lacking(&fixture, "cloud", "trial"),
         ["list", "create", "close", "see_producers", "timers", "transactions"]
     );
+    has(&run(&fixture, "bus create shop --instance cloud --dry-run", true), &["CAUSEWAY_BUS_shop does not exist"]);
     let report = run(&fixture, "migration assess source cloud", false);
     has(&report, &["topics of type NORMAL are not named", "billing:orders"]);
-    run(&fixture, "instance change cloud --topic orders --group billing:orders", true);
+    has(&run(&fixture, "instance change cloud --topic ordres", true), &["warning: topic ordres"]);
+    run(&fixture, "instance change cloud --forget ordres --topic orders --group billing:orders", true);
     has(&run(&fixture, "instance test cloud", true), &["1 topic and 1 group exist", "can be used"]);
     has(&run(&fixture, "link create dr --from source --to cloud --delayed", false), &["cloud is hosted"]);
 
@@ -66,6 +68,8 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     wait(&fixture.node, READINESS, "readiness", |readiness| readiness["verdict"] == "at_risk");
     has(&run(&fixture, "link readiness dr", true), &["topics cannot be closed at cloud"]);
     has(&run(&fixture, "instance change cloud --forget orders", false), &["link dr copies orders"]);
+    has(&run(&fixture, "instance change cloud --not-hosted", false), &["its streams would stop"]);
+    has(&run(&fixture, "link switchover dr --to cloud --dry-run", true), &["it waits because cloud is hosted"]);
     run(&fixture, "link switchover dr --to cloud --route-seconds 0", true);
     java::send(&hosted, SOURCE, &messages(300..400));
     ledger.consume(&hosted, (SOURCE, "billing"), None);
@@ -74,7 +78,8 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     java::send(&hosted, SOURCE, &messages(400..440));
     wait_messages(&fixture.source, SOURCE, 2, 440);
     wait_synced(&fixture, "billing");
-    has(&run(&fixture, "link switchover dr --to source --dry-run", true), &["the topics at cloud would stay open"]);
+    let plan = run(&fixture, "link switchover dr --to source --dry-run", true);
+    has(&plan, &["the topics at cloud would stay open", "cloud stays the primary"]);
     run(&fixture, "link switchover dr --to source --route-seconds 3", true);
     // A producer that has not heard of the move.
     java::send(&hosted, SOURCE, &messages(440..450));
@@ -90,7 +95,9 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     // Its topic is not named.
     fixture.target.admin().create_topic("CAUSEWAY_BUS_shop", 1);
     run(&fixture, "bus create shop --instance cloud", true);
-    has(&run(&fixture, "migration finish cloud --quiet-seconds 0", false), &["bus uses topic CAUSEWAY_BUS_shop"]);
+    run(&fixture, "source create trials --bus shop --rocketmq cloud/trial", true);
+    let remaining = run(&fixture, "migration finish cloud --quiet-seconds 0", false);
+    has(&remaining, &["bus uses topic CAUSEWAY_BUS_shop", "source trials uses topic trial"]);
 }
 
 /// Registers the target of a fixture as the instance `cloud`, behind a stand-in with a namespace.
@@ -116,6 +123,8 @@ fn a_vendor_with_a_namespace_gets_copies_within_its_quota_or_one_by_one() {
         |topic: &str| format!("stream create {topic} --from source/{topic} --to cloud/{topic} --start earliest");
     has(&run(&fixture, "instance test cloud --topic orders", false), &["--own-group"]);
     has(&run(&fixture, &create("orders"), false), &["cloud does not have consumer group", "--own-group"]);
+    run(&fixture, "bus create shop --instance source", true);
+    has(&run(&fixture, "source create sales --bus shop --rocketmq cloud/orders", false), &["--own-group"]);
     run(&fixture, "instance change cloud --own-group GID_causeway", true);
     has(
         &run(&fixture, "stream create other --from source/orders --to cloud/other --dry-run", false),
@@ -148,10 +157,12 @@ fn a_group_fails_over_to_a_vendor_with_a_namespace_and_returns() {
     let _vendor = behind_vendor(&fixture, &["orders"]);
     let (own, mut ledger) = (fixture.source.access(), Ledger::default());
     ledger.consume(&own, (SOURCE, "GID_billing"), Some(70));
-    run(&fixture, "instance change cloud --own-group GID_causeway --topic orders --group GID_billing", true);
+    run(&fixture, "instance change cloud --own-group GID_causeway --topic orders", true);
     run(&fixture, "link create dr --from source --to cloud", true);
     let [topic, group] = ["orders", "GID_billing"].map(|name| format!("{NAMESPACE}%{name}"));
     wait_messages(&fixture.target, &topic, 2, ORDERS);
+    has(&run(&fixture, "link drift dr", true), &["not named", "--group GID_billing"]);
+    run(&fixture, "instance change cloud --group GID_billing", true);
     wait_synced(&fixture, "GID_billing");
 
     fixture.source.brokers[0].stop();
@@ -171,6 +182,11 @@ fn a_group_fails_over_to_a_vendor_with_a_namespace_and_returns() {
 }
 
 mod soak {
+    use std::thread::sleep;
+    use std::time::{Duration, Instant};
+
+    use causeway_tests::estate::{Estate, group, topic};
+
     use super::*;
 
     /// Prints the figure of the guide.
@@ -183,11 +199,53 @@ mod soak {
         run(&fixture, "link create dr --from source --to cloud", true);
         wait_synced(&fixture, "GID_billing");
         let [before, after] = [70, 240].map(|seconds| {
-            std::thread::sleep(std::time::Duration::from_secs(seconds));
+            sleep(Duration::from_secs(seconds));
             vendor.rules().codes.values().sum::<usize>()
         });
         let a_day = (after - before) * 360;
         println!("{a_day} requests a day");
         assert!(a_day < 40_000);
+    }
+
+    #[test]
+    fn a_thousand_topics_move_there_and_back() {
+        let fixture = Fixture::new(Version::V5_5_0, Version::V5_5_0);
+        let (own, hosted) = (fixture.source.brokers[0].address(), fixture.target.brokers[0].address());
+        let mut estate = Estate::create(&own, (1_000, 2), 100);
+        Estate::create_empty(&hosted, (1_000, 2));
+        let vendor = Vendor::start(&fixture.target);
+        fixture.target.admin().create_group(0, "GID_causeway");
+        vendor.rules().groups = (0..1_000).map(group).chain(["GID_causeway".to_owned()]).collect();
+        let topics = Vec::from_iter((0..1_000).map(topic)).join(",");
+        let groups = Vec::from_iter((0..1_000).map(|number| format!("{}:{}", group(number), topic(number)))).join(",");
+        let names = format!("--own-group GID_causeway --topic {topics} --group {groups}");
+        let began = Instant::now();
+        let step = |line: &str| {
+            let output = fixture.node.shell(&format!("causeway {line}"), &[]);
+            assert!(output.status.success(), "{output:?}");
+            println!("{:.0?}: {line:.60}", began.elapsed());
+        };
+        step(&format!("instance add cloud --region cloud --name-server {} {names}", vendor.address()));
+        step("link create dr --from source --to cloud --include 'estate-*'");
+        estate.wait_copied(&hosted, 0);
+        estate.wait_consumed(&hosted, 0);
+        step("link show dr");
+        let [before, after] = [70, 120].map(|seconds| {
+            sleep(Duration::from_secs(seconds));
+            vendor.rules().codes.clone()
+        });
+        let idle = after.iter().map(|(code, count)| (code, (count - before.get(code).unwrap_or(&0)) * 720));
+        println!("requests a day by code: {:?}", Vec::from_iter(idle));
+        step("link readiness dr");
+        step("link switchover dr --to cloud --route-seconds 0");
+        estate.move_to(&hosted);
+        let first = estate.sent;
+        estate.send(2_000, None);
+        estate.wait_copied(&own, first);
+        estate.consume_from(first);
+        estate.wait_consumed(&own, first);
+        step("link readiness dr");
+        step("link switchover dr --to source --route-seconds 3");
+        step("migration finish cloud --quiet-seconds 0");
     }
 }

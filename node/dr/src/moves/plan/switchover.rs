@@ -114,7 +114,9 @@ fn without_closing(switchover: &Move<'_>, options: &Options) -> Result<MovePlan,
         format!("messages that reach {from} later are still copied, after newer ones"),
         "from then on messages are copied both ways".to_owned(),
     ];
-    let effects = effects.into_iter().chain(deadline_seconds.map(deadline::effect)).collect();
+    let gives_up =
+        |seconds| format!("after {seconds} s it would give up, and {from} stays the primary (--deadline-seconds)");
+    let effects = effects.into_iter().chain(deadline_seconds.map(gives_up)).collect();
     Ok(MovePlan { deadline_seconds, ..switchover.plan(effects, quiet, None) })
 }
 
@@ -122,6 +124,8 @@ fn without_closing(switchover: &Move<'_>, options: &Options) -> Result<MovePlan,
 pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<'_>) -> Option<String> {
     // Only nodes write traces, and their topic appears with the first event of a bus.
     let view = asker.whole;
+    let hosted = link.ends().into_iter().find(|at| view.hosted(at).is_some());
+    let hosted = hosted.map(|at| format!("{at} is hosted, so no producer follows the link"));
     let traces = BTreeSet::from_iter(view.catalog.all_buses().map(|bus| view.primary_of(&bus.trace_topic())));
     let has_producers = |topic: Endpoint| traces.is_empty() || !traces.contains(&view.primary_of(&topic));
     // Their queues at the standby are not known yet, and may differ.
@@ -142,7 +146,8 @@ pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<
     let resharded = (!resharded.is_empty())
         .then(|| format!("these topics have other queues at {}: {}", link.standby(), named(resharded)));
     let unknown = instances.clients.failure().map(ToString::to_string);
-    instances.clients.known().and_then(|clients| clients.reason_to_wait(link)).or(unknown).or(resharded).or(new)
+    let of_clients = || instances.clients.known().and_then(|clients| clients.reason_to_wait(link));
+    hosted.or_else(of_clients).or(unknown).or(resharded).or(new)
 }
 
 /// True if nothing is known to stay behind.
