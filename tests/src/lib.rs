@@ -41,6 +41,7 @@ pub mod prometheus;
 pub mod proxy;
 pub mod python;
 pub mod random;
+pub mod regions;
 pub mod released;
 pub mod repository;
 pub mod scenario;

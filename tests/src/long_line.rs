@@ -2,10 +2,12 @@
 //! connection carries at most a window of unacknowledged bytes, as with TCP.
 //!
 //! A byte counts from its read until its acknowledgement would be back. So a connection carries a window in a round
-//! trip, and a second connection carries another one. To connect takes a round trip. Slow start, loss and a shared
-//! bandwidth are not imitated.
+//! trip, and a second connection carries another one. To connect takes a round trip. Several lines can share a
+//! [`Wire`], whose bandwidth they use in the order of their reads. Slow start, loss and packet headers are not
+//! imitated.
 
 use std::collections::VecDeque;
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,11 +26,65 @@ pub struct LongLine {
     acceptor: Option<JoinHandle<()>>,
 }
 
+/// Delay and bandwidth between two places.
+#[derive(Debug, Default)]
+pub struct Wire {
+    /// Delay in nanoseconds.
+    one_way: AtomicU64,
+    /// Of each direction; 0 for no limit.
+    bytes_per_second: AtomicU64,
+    /// Time at which each direction has sent what it was given.
+    free_at: Mutex<[Option<Instant>; 2]>,
+    is_cut: AtomicBool,
+}
+
+impl Wire {
+    /// Sets the delay of each direction for bytes from now on. Open connections keep their order.
+    pub fn set_one_way(&self, time: Duration) {
+        self.one_way.store(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub fn set_bytes_per_second(&self, bytes: u64) {
+        self.bytes_per_second.store(bytes, Ordering::Relaxed);
+    }
+
+    /// While it is cut, nothing arrives, and no side is told.
+    pub fn set_cut(&self, is_cut: bool) {
+        self.is_cut.store(is_cut, Ordering::Relaxed);
+    }
+
+    fn one_way(&self) -> Duration {
+        Duration::from_nanos(self.one_way.load(Ordering::Relaxed))
+    }
+
+    /// Takes the bandwidth for some bytes, and returns the time of their arrival.
+    fn arrival(&self, direction: usize, bytes: usize) -> Instant {
+        let nanoseconds = (bytes as u64 * 1_000_000_000).checked_div(self.bytes_per_second.load(Ordering::Relaxed));
+        let free_at = &mut locked(&self.free_at)[direction];
+        let begins = free_at.map_or_else(Instant::now, |at| at.max(Instant::now()));
+        *free_at.insert(begins + Duration::from_nanos(nanoseconds.unwrap_or(0))) + self.one_way()
+    }
+}
+
+/// The place of a line's server.
+pub struct End {
+    pub wire: Arc<Wire>,
+    /// End of the wire: 0 or 1.
+    pub side: usize,
+    /// True for a client at the other end. All others bypass the wire, and are not counted.
+    pub is_far: Box<dyn Fn(&TcpStream) -> bool + Send + Sync>,
+}
+
+impl fmt::Debug for End {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("End").field("side", &self.side).finish_non_exhaustive()
+    }
+}
+
 #[derive(Debug)]
 struct Shared {
     upstream: Mutex<Option<SocketAddr>>,
-    /// Delay in nanoseconds.
-    one_way: AtomicU64,
+    end: End,
     window: usize,
     ended: AtomicBool,
     carried: AtomicU64,
@@ -36,8 +92,10 @@ struct Shared {
 }
 
 impl Shared {
-    fn one_way(&self) -> Duration {
-        Duration::from_nanos(self.one_way.load(Ordering::Relaxed))
+    fn wait_while_cut(&self) {
+        while self.end.wire.is_cut.load(Ordering::Relaxed) && !self.ended.load(Ordering::Relaxed) {
+            sleep(Duration::from_millis(50));
+        }
     }
 }
 
@@ -45,11 +103,16 @@ impl LongLine {
     /// Listens on `listen` (port 0 for any). `window` is in bytes, for each direction of a connection. There is no
     /// delay yet, and connections are closed until [`LongLine::lead_to`].
     pub fn start(listen: &str, window: usize) -> Self {
+        Self::start_at(listen, window, End { wire: Arc::default(), side: 0, is_far: Box::new(|_| true) })
+    }
+
+    /// The same on a wire that others may share.
+    pub fn start_at(listen: &str, window: usize, end: End) -> Self {
         let listener = TcpListener::bind(listen).unwrap_or_else(|error| panic!("cannot listen on {listen}: {error}"));
         let address = listener.local_addr().unwrap();
         let shared = Arc::new(Shared {
             upstream: Mutex::new(None),
-            one_way: AtomicU64::new(0),
+            end,
             window: window.max(1),
             ended: AtomicBool::new(false),
             carried: AtomicU64::new(0),
@@ -72,9 +135,9 @@ impl LongLine {
         *locked(&self.shared.upstream) = Some(address);
     }
 
-    /// Sets the delay of each direction for bytes from now on. Open connections keep their order.
+    /// See [`Wire::set_one_way`].
     pub fn set_one_way(&self, time: Duration) {
-        self.shared.one_way.store(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.shared.end.wire.set_one_way(time);
     }
 
     /// Bytes that were delivered so far, in both directions.
@@ -106,16 +169,20 @@ fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
         let Some(upstream) = *locked(&shared.upstream) else { continue };
         let shared = Arc::clone(shared);
         spawn(move || {
-            sleep(shared.one_way() * 2);
+            let is_far = (shared.end.is_far)(&client);
+            if is_far {
+                shared.wait_while_cut();
+                sleep(shared.end.wire.one_way() * 2);
+            }
             if let Ok(server) = TcpStream::connect_timeout(&upstream, Duration::from_secs(5)) {
                 // A broken connection ends both of its directions and no other.
-                let _ = carry(client, server, &shared);
+                let _ = carry(client, server, &shared, is_far);
             }
         });
     }
 }
 
-fn carry(client: TcpStream, server: TcpStream, shared: &Arc<Shared>) -> io::Result<()> {
+fn carry(client: TcpStream, server: TcpStream, shared: &Arc<Shared>, is_far: bool) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let connection = Arc::new([client, server]);
@@ -128,7 +195,15 @@ fn carry(client: TcpStream, server: TcpStream, shared: &Arc<Shared>) -> io::Resu
         cut(&connection);
     }
     for (from, to) in [(0, 1), (1, 0)] {
-        let lane = Arc::new(Lane::default());
+        if !is_far {
+            let connection = Arc::clone(&connection);
+            spawn(move || {
+                let _ = io::copy(&mut &connection[from], &mut &connection[to]);
+                cut(&connection);
+            });
+            continue;
+        }
+        let lane = Arc::new(Lane { direction: from ^ shared.end.side, ..Lane::default() });
         let (reading, at, line) = (Arc::clone(&connection), Arc::clone(&lane), Arc::clone(shared));
         spawn(move || {
             at.read(&reading[from], &line);
@@ -153,6 +228,8 @@ fn cut(connection: &[TcpStream; 2]) {
 /// One direction of a connection.
 #[derive(Debug, Default)]
 struct Lane {
+    /// Direction of the wire.
+    direction: usize,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -186,7 +263,7 @@ impl Lane {
         while let Some(room) = self.wait_for_room(line.window) {
             let read = from.read(&mut buffer[..room.min(CHUNK)]).unwrap_or(0);
             // After the delay was shortened, bytes still arrive in order.
-            last = last.max(Instant::now() + line.one_way());
+            last = last.max(line.end.wire.arrival(self.direction, read));
             let mut state = locked(&self.state);
             state.bytes += read;
             state.under_way.push_back((last, buffer[..read].to_vec()));
@@ -224,13 +301,14 @@ impl Lane {
             let Some((due, chunk)) = state.under_way.pop_front() else { continue };
             drop(state);
             sleep(due.saturating_duration_since(Instant::now()));
+            line.wait_while_cut();
             if chunk.is_empty() {
                 // The sender closed its half; the other half may still be open.
                 return to.shutdown(Shutdown::Write);
             }
             to.write_all(&chunk)?;
             line.carried.fetch_add(u64::try_from(chunk.len()).unwrap_or(u64::MAX), Ordering::Relaxed);
-            locked(&self.state).acknowledged.push_back((Instant::now() + line.one_way(), chunk.len()));
+            locked(&self.state).acknowledged.push_back((Instant::now() + line.end.wire.one_way(), chunk.len()));
             self.changed.notify_all();
         }
     }

@@ -73,6 +73,8 @@ pub(crate) enum Frame {
         stream: u64,
         bytes: Bytes,
     },
+    /// Several data frames, compressed as the next part of one Zstandard stream for the whole connection.
+    Packed(Bytes),
     /// Allows sending more bytes.
     Credit {
         stream: u64,
@@ -134,6 +136,7 @@ const DATA: u8 = 12;
 const CREDIT: u8 = 13;
 const END: u8 = 14;
 const CLOSE: u8 = 15;
+const PACKED: u8 = 16;
 
 impl Frame {
     /// Name of the kind, for error messages.
@@ -151,6 +154,7 @@ impl Frame {
             Self::Failed { .. } => "failed",
             Self::Open { .. } => "open",
             Self::Data { .. } => "data",
+            Self::Packed(_) => "packed",
             Self::Credit { .. } => "credit",
             Self::End { .. } => "end",
             Self::Close { .. } => "close",
@@ -158,7 +162,7 @@ impl Frame {
     }
 
     /// Header and body.
-    fn parts(&self) -> Result<(Bytes, Bytes), FrameError> {
+    pub(crate) fn parts(&self) -> Result<(Bytes, Bytes), FrameError> {
         let (kind, number, body) = match self {
             Self::Hello(body) => (HELLO, None, body.clone()),
             Self::Refused(body) => (REFUSED, None, body.clone()),
@@ -172,6 +176,7 @@ impl Frame {
             Self::Failed { id } => (FAILED, Some(*id), Bytes::new()),
             Self::Open { stream, opening, .. } => (OPEN, Some(*stream), opening.clone()),
             Self::Data { stream, bytes } => (DATA, Some(*stream), bytes.clone()),
+            Self::Packed(body) => (PACKED, None, body.clone()),
             Self::Credit { stream, .. } => (CREDIT, Some(*stream), Bytes::new()),
             Self::End { stream, .. } => (END, Some(*stream), Bytes::new()),
             Self::Close { stream } => (CLOSE, Some(*stream), Bytes::new()),
@@ -227,6 +232,7 @@ fn parse(mut rest: Bytes) -> Result<Frame, FrameError> {
         REFUSED => Frame::Refused(rest),
         PING if rest.is_empty() => Frame::Ping,
         RAFT => Frame::Raft(rest),
+        PACKED => Frame::Packed(rest),
         PIECE => {
             let message = rest.try_get_u64().map_err(wrong)?;
             let index = rest.try_get_u32().map_err(wrong)?;
@@ -329,6 +335,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
     pub(crate) async fn write(&mut self, frame: &Frame) -> Result<(), ConnectionError> {
         let (head, body) = frame.parts()?;
         let mut rest = head.chain(body);
+        tracing::trace!(kind = frame.kind(), bytes = rest.remaining(), "a frame is sent");
         while rest.has_remaining() {
             let written = timeout(self.stall, self.stream.write_buf(&mut rest)).await;
             if self.checked(written)? == 0 {

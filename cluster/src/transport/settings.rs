@@ -76,7 +76,7 @@ impl Default for Settings {
             requests: 64,
             request_bytes: 32 * MIB,
             stripes: 4,
-            streams: 1024,
+            streams: 65_536,
             // The maximum frame size of RocketMQ is 16 MiB.
             stream_message_bytes: 20 * MIB,
             stream_buffer_bytes: MIB,

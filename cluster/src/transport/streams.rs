@@ -9,9 +9,12 @@
 //! delays its own stream, with at most the window plus one message waiting. Reading messages returns their credit.
 //!
 //! Parts: [`Stream`] (for the reader), [`StreamSender`] (for the serving side); `stripe.rs` and `stripes.rs`
-//! (connections that this node opened), `served.rs` (connections that other nodes opened), `credit.rs`.
+//! (connections that this node opened), `served.rs` (connections that other nodes opened), `outbox.rs`,
+//! `packing.rs`, `credit.rs`.
 
 mod credit;
+mod outbox;
+mod packing;
 mod served;
 mod stripe;
 mod stripes;
@@ -153,6 +156,12 @@ impl Stream {
     #[must_use]
     pub fn window(&self) -> usize {
         self.window
+    }
+
+    /// Number of large messages that its connection has received for all streams. They wait for each other.
+    #[must_use]
+    pub fn large_messages(&self) -> u64 {
+        self.stripe.large_messages()
     }
 
     /// Enlarges the window.

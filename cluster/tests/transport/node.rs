@@ -12,6 +12,7 @@ use causeway_cluster::transport::{
     ConnectionError, Error, Handler, Identity, LinkState, Peer, PeerAddress, Refusal, RefusalCode, Security, Settings,
     Transport,
 };
+use causeway_core::command::CURRENT_VERSION;
 use causeway_core::ids::{ClusterId, NodeId};
 use causeway_core::name::Name;
 use tokio::runtime::Handle;
@@ -64,7 +65,7 @@ impl Handler for Recorder {
         }
     }
 
-    /// The opening contains number and size of the requested messages, or a keyword.
+    /// The opening contains the number of the requested messages and their sizes in turn, or a keyword.
     async fn serve_stream(&self, _from: Arc<Peer>, opening: Bytes, mut sender: StreamSender) -> Result<(), NotServed> {
         self.serving.fetch_add(1, Ordering::Relaxed);
         let _serving = Serving(&self.serving);
@@ -75,8 +76,9 @@ impl Handler for Recorder {
             _ => {}
         }
         let wanted: Vec<u64> = String::from_utf8_lossy(&opening).split(' ').map(|word| word.parse().unwrap()).collect();
-        for number in 0..wanted[0] {
-            let message = numbered(number, usize::try_from(wanted[1]).unwrap());
+        sender.set_compression(true);
+        for (number, bytes) in (0..wanted[0]).zip(wanted[1..].iter().cycle()) {
+            let message = numbered(number, usize::try_from(*bytes).unwrap());
             let bytes = message.len();
             if sender.send(message).await.is_err() {
                 break;
@@ -122,7 +124,7 @@ pub(crate) fn name(text: &str) -> Name {
 
 pub(crate) fn identity(id: u64, text: &str) -> Identity {
     let cluster = (id != 0).then_some(ClusterId(7));
-    Identity { cluster, node: NodeId(id), name: name(text), region: name("eu"), command_version: 1 }
+    Identity { cluster, node: NodeId(id), name: name(text), region: name("eu"), command_version: CURRENT_VERSION }
 }
 
 pub(crate) fn anywhere() -> SocketAddr {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use causeway_cluster::transport::streams::{MAXIMUM_OPENING_BYTES, Opening, Stream, StreamEnd};
-use causeway_cluster::transport::{Error, Security, Settings};
+use causeway_cluster::transport::{Error, Identity, Security, Settings};
 use causeway_core::ids::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -52,6 +52,36 @@ async fn messages_of_many_streams_arrive_whole_once_and_in_order_over_tls() {
         assert_eq!(ended.unwrap(), (200, StreamEnd::Complete));
     }
     eventually("nothing is served any more", || (b.memory.serving.load(Ordering::Relaxed) == 0).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_messages_never_overtake_those_of_their_own_stream() {
+    const SIZES: [usize; 5] = [20, 70_000, 900, 16_383, 16_384];
+    let (new, b) = pair(settings()).await;
+    let released = Identity { command_version: 7, ..identity(3, "c") };
+    let old = Node::new(settings(), Security::Plain, released, anywhere()).await;
+    old.know(&[(B, b.at())]);
+    let mut reading = JoinSet::new();
+    for node in [&new, &old].repeat(4) {
+        let mut stream =
+            node.open_with(B, &format!("500 {}", SIZES.map(|size| size.to_string()).join(" ")), 0, 1 << 20);
+        reading.spawn(async move {
+            for (number, bytes) in (0..500).zip(SIZES.into_iter().cycle()) {
+                assert!(stream.receive().await == Ok(numbered(number, bytes)), "message {number}");
+            }
+            stream.receive().await
+        });
+    }
+    assert_eq!(timeout(TIMEOUT, reading.join_all()).await.unwrap(), vec![Err(StreamEnd::Complete); 8]);
+}
+
+#[tokio::test]
+async fn a_small_message_does_not_wait_for_the_backlogs_of_other_streams() {
+    let (a, _b) = pair(settings()).await;
+    let _backlogs = Vec::from_iter((0..200).map(|_| a.open(B, 1, 500_000, 1)));
+    let mut live = a.open(B, 1, 100, 1);
+    assert_eq!(live.receive().await, Ok(numbered(0, 100)));
+    assert!(live.large_messages() < 100, "{} came first", live.large_messages());
 }
 
 #[tokio::test]

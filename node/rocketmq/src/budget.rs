@@ -1,4 +1,4 @@
-//! Counts the requests to each server of an instance, and limits the rate of administrative ones at its brokers.
+//! Counts requests and bytes for each server of an instance, and limits the rate of administrative requests.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -67,6 +67,8 @@ impl RequestKind {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Requests {
     pub counts: BTreeMap<RequestKind, u64>,
+    /// Bytes of the requests that were answered, and of their responses.
+    pub bytes: BTreeMap<RequestKind, [u64; 2]>,
     /// Sum of the waits for the budget.
     pub waited: Duration,
 }
@@ -102,6 +104,14 @@ impl Budget {
         self.with(address, |server| {
             let count = server.requests.counts.entry(kind).or_default();
             *count = count.saturating_add(u64::try_from(requests).unwrap_or(0));
+        });
+    }
+
+    pub(crate) fn count_bytes(&self, address: &str, kind: RequestKind, more: [usize; 2]) {
+        self.with(address, |server| {
+            for (bytes, more) in server.requests.bytes.entry(kind).or_default().iter_mut().zip(more) {
+                *bytes = bytes.saturating_add(u64::try_from(more).unwrap_or(0));
+            }
         });
     }
 

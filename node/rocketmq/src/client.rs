@@ -64,6 +64,7 @@ pub(crate) mod rights;
 mod routes;
 pub(crate) mod send;
 pub(crate) mod survey;
+mod tables;
 mod time_search;
 pub(crate) mod topic;
 pub(crate) mod transactions;
@@ -285,6 +286,9 @@ impl Client {
         request: Frame,
         timeout: Duration,
     ) -> Result<Frame, Error> {
+        if tables::is_table(request.code) {
+            return Box::pin(self.exchange_table(session, address, request, timeout)).await;
+        }
         if releases::depends_on_release(request.code) {
             return Box::pin(self.exchange_by_release(session, address, request, timeout)).await;
         }
@@ -314,7 +318,10 @@ impl Client {
             permit: None,
             close_if_abandoned: false,
         };
+        let (code, sent) = (request.code, request.encoded_len());
         let answer = session.exchange(request, options).await.map_err(|Failure { error, .. }| error)?;
+        settings.budget.count_bytes(address, kind, [sent, answer.encoded_len()]);
+        tracing::trace!(address, code, sent, received = answer.encoded_len(), "a request is answered");
         if kind != RequestKind::Route {
             name_servers::expect_forwarded(&answer)?;
             // The version of a vendor's broker is none of Apache's releases.

@@ -35,6 +35,7 @@ pub mod settings;
 mod shared_request;
 mod socket;
 pub mod stub;
+mod tables;
 pub mod tls;
 pub mod wire;
 
@@ -72,6 +73,7 @@ pub use outcome::{Durability, Refusal, SendOutcome};
 pub use release::{Capability, Release};
 pub use route::{BrokerInfo, BrokerRoute, Permission, Queue, Route};
 pub use settings::{ClientSettings, SlaveReads};
+pub use tables::{Nearby, Table, TableVersion, Tables};
 pub use tls::{ClientCertificate, TlsSettings, Trust};
 pub use wire::pull_reason::PullReason;
 pub use wire::sign::Credentials;

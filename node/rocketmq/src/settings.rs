@@ -14,6 +14,7 @@ use crate::inventory::SharedInventory;
 use crate::known_brokers::KnownBrokers;
 use crate::management::Management;
 use crate::network::{Network, is_host_and_port};
+use crate::tables::Tables;
 use crate::tls::TlsSettings;
 
 /// Maximum number of connections for sends per broker.
@@ -67,6 +68,8 @@ pub struct ClientSettings {
     pub budget: Arc<Budget>,
     /// Clients that reach the same brokers in the same way may share it.
     pub inventory: Arc<SharedInventory>,
+    /// The same. Without it, each caller reads whole tables itself.
+    pub tables: Option<Arc<Tables>>,
 }
 
 /// Conditions for reading a slave instead of its master. A slave may lag or have diverged, so pulls report `from_slave`
@@ -107,6 +110,7 @@ impl ClientSettings {
             copies: false,
             budget: Arc::default(),
             inventory: Arc::default(),
+            tables: None,
         }
     }
 

@@ -11,7 +11,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// With more callers than this, the server gets a pause between two requests, in which further callers gather.
 const CROWD: u64 = 32;
@@ -52,6 +52,11 @@ impl<T: Clone> SharedRequest<T> {
     /// Returns the result of a request that starts after this call. May be cancelled at any time: the next caller then
     /// starts the request.
     pub(crate) async fn get<F: Future<Output = T>>(&self, request: impl FnOnce() -> F) -> T {
+        self.get_after(Duration::ZERO, request).await
+    }
+
+    /// The same, with a time in which further callers can join before the request starts.
+    pub(crate) async fn get_after<F: Future<Output = T>>(&self, gathering: Duration, request: impl FnOnce() -> F) -> T {
         let number = self.callers.fetch_add(1, Ordering::SeqCst);
         let mut latest = self.latest.lock().await;
         if let Some(latest) = latest.as_ref().filter(|latest| number < latest.valid_for) {
@@ -59,6 +64,9 @@ impl<T: Clone> SharedRequest<T> {
         }
         if let Some(end) = latest.as_ref().and_then(|latest| latest.pause_ends) {
             sleep_until(end).await;
+        }
+        if !gathering.is_zero() {
+            sleep(gathering).await;
         }
         let valid_for = self.callers.load(Ordering::SeqCst);
         // Boxed, so that thousands of callers that only wait need no room for it.

@@ -16,13 +16,14 @@ mod hosted;
 pub mod known_brokers;
 pub mod limiters;
 pub mod masters;
+pub mod nearby;
 mod network;
 pub mod refusals;
 pub mod settings;
 
 use std::borrow::Cow;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread::{self, ThreadId};
 
 use causeway_api::instance_kind::request_namespace;
@@ -33,7 +34,7 @@ use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_core::stream::{SlaveReads, Stream};
 use causeway_replication::request_error::{RequestError, code_of};
-use causeway_rocketmq::{Client, ClientCertificate, ClientSettings, LiveCredentials, TlsSettings, Trust};
+use causeway_rocketmq::{Client, ClientCertificate, ClientSettings, LiveCredentials, Tables, TlsSettings, Trust};
 use tokio::sync::watch;
 
 use self::budgets::Budgets;
@@ -41,6 +42,7 @@ use crate::connections::credentials::CredentialKeeper;
 use crate::connections::delivered_log::GivenMessages;
 use crate::connections::known_brokers::{BrokerTrust, CommittedBrokers, VerifiedLists};
 use crate::connections::limiters::Limiters;
+use crate::connections::nearby::Watchers;
 use crate::connections::refusals::RefusalBook;
 use crate::connections::settings::ConnectionSettings;
 use crate::secrets;
@@ -156,6 +158,7 @@ pub struct ClientPool {
     /// Connections that networks refused.
     refusals: RefusalBook,
     pub(crate) verified: VerifiedLists,
+    watchers: Arc<OnceLock<Weak<dyn Watchers>>>,
 }
 
 struct Cached {
@@ -211,8 +214,21 @@ impl ClientPool {
         let credentials = CredentialKeeper::new(view.clone(), Arc::clone(&secrets));
         let (clients, given) = (Mutex::default(), GivenMessages::default());
         let (limiters, refusals, verified) = (Limiters::default(), RefusalBook::default(), VerifiedLists::default());
-        let budgets = Budgets::default();
-        Self { view, secrets, connection, region, clients, given, credentials, limiters, budgets, refusals, verified }
+        let (budgets, watchers) = (Budgets::default(), Arc::default());
+        Self {
+            view,
+            secrets,
+            connection,
+            region,
+            clients,
+            given,
+            credentials,
+            limiters,
+            budgets,
+            refusals,
+            verified,
+            watchers,
+        }
     }
 
     /// Settings of a registered instance.
@@ -249,7 +265,10 @@ impl ClientPool {
         let brokers = CommittedBrokers { view: self.view.clone(), instance: name.clone(), trust };
         settings.known_brokers = Some(Arc::new(brokers));
         settings.copies = !matches!(purpose, Purpose::Lookup | Purpose::Recognise);
-        self.budgets.share(way, version, self.connection.admin_requests_per_second, &mut settings);
+        let tables = Tables::new(Box::new(self.nearby(way, version)));
+        self.budgets.share((way, version), self.connection.admin_requests_per_second, tables, &mut settings);
+        // Its brokers are not verified, so others must not get what it has read.
+        settings.tables.take_if(|_| purpose == Purpose::Recognise);
         let client = client(&spec, settings)?;
         let mut clients = self.lock();
         if let Some(first) = cached(&clients, way, purpose, thread, version) {

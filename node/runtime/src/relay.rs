@@ -15,7 +15,7 @@
 //! Modules: [`Relays`] (how an owner reaches relaying nodes), `source` (a source read through them), `following` (one
 //! of its streams), `selection` (chooses a relay or direct reads); `serve` and `follow` (the relaying side); `wire`
 //! (messages between both sides), `compression`; [`choice`] (ranks nodes as relays), [`members`] (the cluster's nodes
-//! as relays).
+//! as relays); `tables` (offsets, topics and groups of brokers, as differences).
 
 pub mod choice;
 pub(crate) mod compression;
@@ -31,6 +31,7 @@ pub mod settings;
 pub(crate) mod source;
 pub(crate) mod sources;
 pub(crate) mod stats;
+mod tables;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -77,7 +78,7 @@ pub trait Relays: Send + Sync + 'static {
 pub struct Relaying {
     pub relays: Arc<dyn Relays>,
     /// Limits the windows of all streams of the node: the bytes that are in flight to it or buffered here. A new stream
-    /// always gets [`RelaySettings::first_window_bytes`], and grows only while there is room.
+    /// always gets a small one, and grows only while there is room.
     pub windows: Arc<ReadAheadBudget>,
     pub settings: RelaySettings,
     pub figures: Arc<Figures>,

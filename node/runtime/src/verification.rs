@@ -5,6 +5,7 @@
 //! [`VerificationCursor`] stores the position in each partition, and reports a difference only after a second check
 //! confirms it. [`pair`] prepares a comparison, also for those that operators request.
 
+mod digests;
 pub mod pair;
 
 use std::collections::BTreeMap;
@@ -146,7 +147,7 @@ impl Keeping {
             return Ok(0);
         }
         let Some(pair) = Pair::connect(&self.instances, &view, id).await? else { return Ok(0) };
-        let CheckResult { read, found } = cursor.look((&pair.source, &pair.target), &pair.subject(), most).await?;
+        let CheckResult { read, found } = cursor.look((&pair.digests, &pair.target), &pair.subject(), most).await?;
         let now = self.latest();
         let epoch = |view: &State| view.partitions.get(id).map(|partition| partition.epoch);
         // A change in the meantime may have caused the difference.

@@ -412,12 +412,9 @@ fn relaying(
         // Always the first server, because this is called once for each cluster handle.
         let _first = cluster.serve_streams(server);
     }
-    Relaying {
-        relays: Arc::new(Members::new(cluster.clone())),
-        windows: Arc::new(ReadAheadBudget::new(settings.node_window_bytes)),
-        settings,
-        figures,
-    }
+    let members = Arc::new(Members::new(cluster.clone()));
+    instances.watch_through(Arc::<Members>::downgrade(&members));
+    Relaying { relays: members, windows: Arc::new(ReadAheadBudget::new(settings.node_window_bytes)), settings, figures }
 }
 
 /// Certificates for connections to other nodes, if these use TLS.

@@ -89,7 +89,7 @@ impl Benchmark {
             Self::Node(options) => ("node", node::run(options)),
             Self::Regions(options) => ("regions", regions::run(options)),
             Self::Partitions(options) => ("partitions", Some(partitions::run(options))),
-            Self::Estate(options) => ("estate", Some(estate::run(options))),
+            Self::Estate(options) => (options.section(), Some(estate::run(options))),
             Self::Assessment(options) => ("assessment", Some(assessment::run(options))),
             Self::Takeover(options) => ("takeover", Some(takeover::run(options))),
             Self::Rules(options) => ("rules", rules::run(options)),

@@ -1,5 +1,6 @@
 //! One link with thousands of mostly quiet topics: what it costs, and how long each operation takes.
 
+mod line;
 mod run;
 
 use causeway_tests::estate::QUEUES;
@@ -24,9 +25,21 @@ pub(super) struct Options {
     /// Seconds of each measurement with traffic; the one without takes twice as long
     #[arg(long, default_value_t = 30)]
     seconds: u64,
+    #[command(flatten)]
+    regions: line::LineOptions,
+}
+
+impl Options {
+    /// Name of the section of the page.
+    pub(super) fn section(&self) -> &'static str {
+        if self.regions.line.is_empty() { "estate" } else { "line" }
+    }
 }
 
 pub(super) fn run(options: &Options) -> String {
+    if !options.regions.line.is_empty() {
+        return line::run(&options.regions, options.seconds);
+    }
     let conditions = format!(
         "One default link between two clusters of one broker ({}). Each topic has {QUEUES} queues and a consumer group. \
          Traffic is {} single messages of {BODY} bytes a second, into all queues in turn. One run of each size. CPU and \

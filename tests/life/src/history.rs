@@ -36,11 +36,18 @@ pub(crate) enum Feature {
     LateResets,
     /// Causeway has only the rights of a customer at the second instance.
     Hosted,
+    /// Tables of offsets are too large to be read often from another region. Only in the simulated world.
+    LargeTables,
+    /// No node is in the region of an instance.
+    FarNodes,
 }
 
-/// The instance that can be hosted, and one in how many seeds has it so.
+/// The instance that can be hosted.
 const HOSTED: usize = 1;
-const HOSTED_SEEDS: u64 = 12;
+
+/// Features of the seeds with a remainder by twelve. They draw no random number, so other seeds keep their histories.
+const BY_SEED: [(Feature, u64); 4] =
+    [(Feature::LargeTables, 2), (Feature::LargeTables, 5), (Feature::FarNodes, 5), (Feature::Hosted, 11)];
 
 /// Features that a link with a hosted instance refuses.
 const NEED_AN_ADMINISTRATOR: [Feature; 2] = [Feature::Delayed, Feature::Rule];
@@ -72,8 +79,8 @@ pub(crate) struct Setup {
 impl Setup {
     pub(crate) fn draw(seed: u64, random: &mut Random) -> Self {
         let features = FEATURES.iter().filter(|(_, often)| random.chance(*often)).map(|(feature, _)| *feature);
-        let is_hosted = seed % HOSTED_SEEDS == HOSTED_SEEDS - 1;
-        Self { seed, features: features.collect() }.with(is_hosted.then_some(Feature::Hosted))
+        let by_seed = BY_SEED.iter().filter(|(_, remainder)| seed % 12 == *remainder).map(|(feature, _)| *feature);
+        Self { seed, features: features.collect() }.with(by_seed)
     }
 
     /// Adds features, and drops those that they rule out.
@@ -81,6 +88,10 @@ impl Setup {
         self.features.extend(features);
         let is_hosted = self.has(Feature::Hosted);
         self.features.retain(|feature| !is_hosted || !NEED_AN_ADMINISTRATOR.contains(feature));
+        // A rule needs nodes at the standby.
+        if self.has(Feature::FarNodes) {
+            self.features.remove(&Feature::Rule);
+        }
         self
     }
 

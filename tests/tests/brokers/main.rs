@@ -9,5 +9,6 @@ mod harness;
 mod jvm_pool;
 mod links;
 mod proxies;
+mod regions;
 mod released;
 mod streams;

@@ -2,42 +2,52 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::timeout;
 
 use super::super::error::ConnectionError;
 use super::super::frame::Frame;
 use super::super::handler::Handler;
-use super::super::handshake::{Connection, Reader, Writer};
+use super::super::handshake::{Connection, Reader};
 use super::super::hello::Peer;
 use super::super::refusal::Refusal;
 use super::super::registry::ProcessGuard;
 use super::super::settings::{FRAME_OVERHEAD_BYTES, Settings};
 use super::credit::Credit;
+use super::outbox::{Large, Outbox, Small, outbox};
+use super::packing::{PACKED_SINCE, SMALL_BYTES};
 use super::{MAXIMUM_OPENING_BYTES, NotServed, StreamEnd};
 
 /// Number of end frames that may wait, in addition to the open streams.
 const SPARE_ENDS: usize = 64;
 
-/// A frame with its reservation.
-type Outgoing = (Frame, OwnedSemaphorePermit);
+/// Total size of the small messages that may wait on a connection.
+const SMALL_ROOM_BYTES: usize = 16 * SMALL_BYTES;
 
 /// Sends the messages of one stream.
 pub struct StreamSender {
     stream: u64,
     credit: Arc<Credit>,
-    outgoing: UnboundedSender<Outgoing>,
-    /// Limits the size of waiting messages on the connection.
+    shared: Arc<Shared>,
+    /// Shared with its messages that wait among the large ones.
+    waits: Arc<()>,
+    allows_compression: bool,
+}
+
+/// The sending half of a connection.
+struct Shared {
+    outbox: Outbox,
+    /// These limit the size of the waiting messages.
+    small_room: Arc<Semaphore>,
     room: Arc<Semaphore>,
     room_bytes: usize,
     maximum: usize,
+    /// False if the other node is of a release that cannot read packed frames.
+    can_pack: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -53,17 +63,48 @@ impl StreamSender {
     /// Sends a message as soon as there is credit and space on the connection. The message may still be lost.
     /// Cancel-safe: a cancelled call has not sent anything.
     pub async fn send(&mut self, message: Bytes) -> Result<(), SendError> {
-        let (bytes, maximum) = (message.len(), self.maximum);
-        if bytes > maximum {
-            return Err(SendError::TooLarge { bytes, maximum });
+        self.enqueue(message, false).await
+    }
+
+    /// Like [`Self::send`], for a message that may wait a moment to share a frame with others.
+    pub async fn send_soon(&mut self, message: Bytes) -> Result<(), SendError> {
+        self.enqueue(message, true).await
+    }
+
+    async fn enqueue(&mut self, message: Bytes, may_wait: bool) -> Result<(), SendError> {
+        let (Shared { outbox, small_room, room, room_bytes, maximum, .. }, bytes) = (&*self.shared, message.len());
+        if bytes > *maximum {
+            return Err(SendError::TooLarge { bytes, maximum: *maximum });
         }
         self.credit.wait_and_take(bytes).await;
         let refund = Refund { credit: &self.credit, bytes };
-        let places = u32::try_from(bytes.min(self.room_bytes)).unwrap_or(u32::MAX);
-        let place = Arc::clone(&self.room).acquire_many_owned(places).await.map_err(|_| SendError::Closed)?;
+        let is_small = bytes < SMALL_BYTES && Arc::strong_count(&self.waits) == 1;
+        let (room, places) = if is_small { (small_room, bytes) } else { (room, bytes.min(*room_bytes)) };
+        let place = Arc::clone(room).acquire_many_owned(u32::try_from(places).unwrap_or(u32::MAX)).await;
+        let (frame, _place) =
+            (Frame::Data { stream: self.stream, bytes: message }, place.map_err(|_| SendError::Closed)?);
         refund.spend();
-        let frame = Frame::Data { stream: self.stream, bytes: message };
-        self.outgoing.send((frame, place)).map_err(|_| SendError::Closed)
+        let is_queued = match is_small {
+            true => outbox.small.send(Small { frame, _place, is_packed: self.compresses(bytes), may_wait }).is_ok(),
+            false => outbox.large.send(Large { frame, _place, _waits: Some(Arc::clone(&self.waits)) }).is_ok(),
+        };
+        if is_queued { Ok(()) } else { Err(SendError::Closed) }
+    }
+
+    /// Lets small messages be compressed together with those of other streams. To be called before the first one.
+    pub fn set_compression(&mut self, is_allowed: bool) {
+        self.allows_compression = is_allowed;
+    }
+
+    /// True if the connection compresses a message of this size.
+    #[must_use]
+    pub fn compresses(&self, bytes: usize) -> bool {
+        self.allows_compression && self.shared.can_pack && bytes < SMALL_BYTES
+    }
+
+    /// Waits until [`Self::has_credit`].
+    pub async fn wait_for_credit(&mut self) {
+        self.credit.wait_and_take(0).await;
     }
 
     /// Returns true if there is credit for the next message. Without it, [`Self::send`] waits.
@@ -74,7 +115,7 @@ impl StreamSender {
 
     #[must_use]
     pub fn maximum_message_bytes(&self) -> usize {
-        self.maximum
+        self.shared.maximum
     }
 }
 
@@ -113,23 +154,29 @@ pub(crate) async fn serve<H: Handler>(
 ) -> ConnectionError {
     let Connection { peer, process_guard, mut reader, mut writer, .. } = connection;
     reader.maximum = MAXIMUM_OPENING_BYTES.saturating_add(FRAME_OVERHEAD_BYTES);
-    let (outgoing, to_send) = unbounded_channel();
+    let (outbox, sending) = outbox();
     let room_bytes = settings.stream_buffer_bytes.min(Semaphore::MAX_PERMITS);
+    let shared = Arc::new(Shared {
+        outbox,
+        small_room: Arc::new(Semaphore::new(SMALL_ROOM_BYTES)),
+        room: Arc::new(Semaphore::new(room_bytes)),
+        room_bytes,
+        maximum: settings.stream_message_bytes,
+        can_pack: peer.identity.command_version >= PACKED_SINCE,
+    });
     let mut served = Served {
         peer,
         process_guard,
         handler,
         streams: HashMap::new(),
         tasks: JoinSet::new(),
-        outgoing,
-        room: Arc::new(Semaphore::new(room_bytes)),
-        room_bytes,
+        shared,
         ends: Arc::new(Semaphore::new(settings.streams.min(Semaphore::MAX_PERMITS / 2).saturating_add(SPARE_ENDS))),
         settings: settings.clone(),
     };
     let ended = tokio::select! {
         error = served.receive_frames(&mut reader) => error,
-        error = send(&mut writer, to_send, settings.ping_every) => error,
+        error = sending.run(&mut writer, settings.ping_every) => error,
         _ = stop.wait_for(|stop| *stop) => ConnectionError::ClosedLocally,
     };
     served.tasks.shutdown().await;
@@ -143,9 +190,7 @@ struct Served<H> {
     streams: HashMap<u64, Serving>,
     /// Each task returns the id of its stream.
     tasks: JoinSet<u64>,
-    outgoing: UnboundedSender<Outgoing>,
-    room: Arc<Semaphore>,
-    room_bytes: usize,
+    shared: Arc<Shared>,
     /// One permit per stream that is open, or whose end frame is waiting.
     ends: Arc<Semaphore>,
     settings: Settings,
@@ -207,7 +252,7 @@ impl<H: Handler> Served<H> {
         }
         // Closes the connection if the other side keeps opening streams without reading how they end.
         let place = Arc::clone(&self.ends).try_acquire_owned().map_err(|_| ConnectionError::Overrun)?;
-        let outgoing = self.outgoing.clone();
+        let outgoing = self.shared.outbox.large.clone();
         let mut ending = EndReport { stream, end: StreamEnd::Busy, place: Some(place), outgoing };
         // Includes tasks that are being aborted.
         if self.tasks.len() >= self.settings.streams {
@@ -215,14 +260,8 @@ impl<H: Handler> Served<H> {
         }
         ending.end = StreamEnd::Failed;
         let credit = Arc::new(Credit::new(window));
-        let sender = StreamSender {
-            stream,
-            credit: Arc::clone(&credit),
-            outgoing: self.outgoing.clone(),
-            room: Arc::clone(&self.room),
-            room_bytes: self.room_bytes,
-            maximum: self.settings.stream_message_bytes,
-        };
+        let (shared, waits) = (Arc::clone(&self.shared), Arc::default());
+        let sender = StreamSender { stream, credit: Arc::clone(&credit), shared, waits, allows_compression: false };
         let (handler, peer) = (Arc::clone(&self.handler), Arc::clone(&self.peer));
         let task = self.tasks.spawn(async move {
             let served = handler.serve_stream(peer, opening, sender).await;
@@ -243,7 +282,7 @@ struct EndReport {
     stream: u64,
     end: StreamEnd,
     place: Option<OwnedSemaphorePermit>,
-    outgoing: UnboundedSender<Outgoing>,
+    outgoing: UnboundedSender<Large>,
 }
 
 impl EndReport {
@@ -256,21 +295,11 @@ impl Drop for EndReport {
     fn drop(&mut self) {
         if let Some((reason, place)) = self.end.number().zip(self.place.take()) {
             // The connection may have ended.
-            let _ = self.outgoing.send((Frame::End { stream: self.stream, reason }, place));
-        }
-    }
-}
-
-async fn send(writer: &mut Writer, mut to_send: UnboundedReceiver<Outgoing>, ping_every: Duration) -> ConnectionError {
-    loop {
-        let written = match timeout(ping_every, to_send.recv()).await {
-            Err(_) => writer.write(&Frame::Ping).await,
-            Ok(Some((frame, _place))) => writer.write(&frame).await,
-            // The other half of the connection holds a sender, and decides when it ends.
-            Ok(None) => pending().await,
-        };
-        if let Err(error) = written {
-            return error;
+            let _ = self.outgoing.send(Large {
+                frame: Frame::End { stream: self.stream, reason },
+                _place: place,
+                _waits: None,
+            });
         }
     }
 }

@@ -20,6 +20,7 @@ use super::super::peer_link::PeerAddress;
 use super::super::refusal::Refusal;
 use super::super::registry::ProcessGuard;
 use super::super::settings::FRAME_OVERHEAD_BYTES;
+use super::packing::{SMALL_BYTES, Unpacker};
 use super::{Opening, Stream, StreamEnd};
 
 /// Time after which an unused connection is closed.
@@ -48,6 +49,7 @@ struct State {
     credits: BTreeMap<u64, u64>,
     to_close: Vec<u64>,
     has_ended: bool,
+    large_messages: u64,
 }
 
 /// Receiving end of a stream.
@@ -131,6 +133,7 @@ impl Stripe {
 
     fn take(&self, stream: u64, bytes: &Bytes) -> Result<(), ConnectionError> {
         let mut state = self.lock();
+        state.large_messages = state.large_messages.wrapping_add((bytes.len() >= SMALL_BYTES).into());
         // Messages that were in flight when the stream was closed are ignored.
         let Some(inlet) = state.open.get_mut(&stream) else { return Ok(()) };
         if inlet.allowed <= 0 {
@@ -160,6 +163,10 @@ impl Stripe {
         for inlet in std::mem::take(&mut state.open).into_values() {
             let _ = inlet.messages.send(Err(why.clone()));
         }
+    }
+
+    pub(crate) fn large_messages(&self) -> u64 {
+        self.lock().large_messages
     }
 
     fn is_unused(&self) -> bool {
@@ -243,6 +250,7 @@ impl StripeTask {
     }
 
     async fn receive_frames(&self, reader: &mut Reader, process_guard: &ProcessGuard) -> ConnectionError {
+        let mut unpacker = Unpacker::default();
         loop {
             let frame = match reader.next().await {
                 Ok(frame) => frame,
@@ -252,6 +260,9 @@ impl StripeTask {
             let taken = match frame {
                 Frame::Ping => Ok(()),
                 Frame::Data { stream, bytes } => self.stripe.take(stream, &bytes),
+                Frame::Packed(packed) => unpacker.unpack(&packed).and_then(|messages| {
+                    messages.iter().try_for_each(|(stream, bytes)| self.stripe.take(*stream, bytes))
+                }),
                 Frame::End { stream, reason } => {
                     self.stripe.end(stream, StreamEnd::of(reason));
                     Ok(())

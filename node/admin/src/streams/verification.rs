@@ -96,7 +96,7 @@ async fn last_of(
     messages: u32,
 ) -> Result<PartitionVerification, Error> {
     let findings = match Pair::connect(&site.context.instances, view, id).await? {
-        Some(pair) => verify(&pair.source, &pair.target, &pair.subject(), messages.into()).await?,
+        Some(pair) => verify(&pair.digests, &pair.target, &pair.subject(), messages.into()).await?,
         None => Findings::default(),
     };
     Ok(PartitionVerification { source: id.source.clone(), findings })
@@ -149,12 +149,12 @@ async fn part(
     let mut at = cursor.filter(|cursor| cursor.lives == lives).map(|cursor| cursor.at);
     loop {
         let begins = match at.take() {
-            None => subject.begin(&pair.source, &pair.target, from).await?,
+            None => subject.begin(&pair.digests, &pair.target, from).await?,
             known => known,
         };
         let Some(begins) = begins else { return Ok(nothing(end)) };
         // None if the messages expired in the meantime. Then the position is determined again.
-        if let Some(step) = subject.step((&pair.source, &pair.target), begins, end, messages).await? {
+        if let Some(step) = subject.step((&pair.digests, &pair.target), begins, end, messages).await? {
             let next = (!step.is_last).then(|| Cursor { at: step.next, end, lives }.to_string());
             return Ok(VerificationPart { findings: step.findings, end, next });
         }

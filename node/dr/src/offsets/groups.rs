@@ -12,6 +12,7 @@ mod common;
 mod deleted;
 mod due;
 mod expired;
+mod far;
 mod queues;
 mod subscriptions;
 mod tables;
@@ -311,6 +312,11 @@ pub(super) async fn look_again(
     let names = &ends.source_names;
     let all = due.follow(ends, scope, source);
     let [source_brokers, target_brokers] = due.brokers.clone();
+    if due.has_news || scope.link.is_moving() {
+        source.far.want_whole();
+        target.far.want_whole();
+    }
+    far::want_behind(source, ends, scope, &due.queues[0]);
     let missing_sources = source.refresh(&ends.source, scope.way.0, &source_brokers).await?;
     let pops = match pops.filter(|_| !ends.source.is_hosted()) {
         Some(pops) => {

@@ -24,6 +24,7 @@ mod past_end;
 mod plan;
 mod rests;
 mod sources;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -64,7 +65,6 @@ use crate::offsets::shared_queues::SharedQueues;
 use crate::offsets::stream_groups::{StreamGroups, named_at};
 use crate::offsets::translator::OffsetTranslator;
 use crate::offsets::turns::Turns;
-use crate::offsets::write::{Proof, write_offsets};
 use crate::offsets::written::{Changes, Corrector, commit, inherited, written};
 
 /// Time between the starts of two comparisons of a link. An offset is to arrive within two seconds of its commit,
@@ -409,6 +409,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
             consumed.retain(|(_, due, _)| !due.is_empty());
         }
+        let offsets = free.iter().flat_map(|(group, due, _)| {
+            due.iter().map(|(standing, _)| (ends.target_names.full(group), standing.place.clone()))
+        });
+        let changed = memory.compared.changed_at_target(ends, offsets.collect()).await;
+        free.retain(|(group, ..)| !changed.contains(&ends.target_names.full(group)));
         let mut changes = Changes::new(self.view);
         for (group, due, _) in &free {
             due.iter().for_each(|(standing, offset)| changes.write(group, standing, *offset));
@@ -458,39 +463,6 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             Ok(_) => Ok(()),
             Err(error) => Err(unsettled(&error)),
         }
-    }
-
-    /// Reason why the offsets of a group must not be written now.
-    async fn obstacle(&self, ends: &Ends, group: &str) -> Option<String> {
-        let target = self.way.1;
-        match ends.is_consumed_at_target(group).await {
-            Ok(false) => None,
-            Ok(true) => Some(format!("its consumers are connected to {target}")),
-            Err(error) => Some(format!("who consumes with it at {target} is not known: {error}")),
-        }
-    }
-
-    /// Writes offsets of a group. Returns the written offsets, and an error.
-    async fn write(
-        &self,
-        ends: &Ends,
-        group: &str,
-        due: Vec<(TargetOffsets, i64)>,
-    ) -> (Vec<(TopicQueue, i64)>, Option<String>) {
-        let now = self.keeping.proposer.view();
-        let may = || self.keeping.lease.is_valid_now();
-        let due = due.into_iter().filter(|(standing, _)| self.is_kept_still(&now, standing));
-        let due = due.map(|(standing, offset)| (standing.place, offset)).collect();
-        write_offsets(&ends.target, &ends.target_names.full(group), due, Proof::NextLook, may).await
-    }
-
-    /// True if the copies of all partitions are still the ones that the comparison started with.
-    fn is_kept_still(&self, now: &State, standing: &TargetOffsets) -> bool {
-        let place = |view: &State, id| {
-            let partition = view.partitions.get(id)?;
-            Some((partition.epoch, partition.target_incarnation, partition.rewinds, partition.fault.is_some()))
-        };
-        standing.consumed.iter().all(|(id, _)| place(now, id) == place(self.view, id))
     }
 }
 

@@ -12,6 +12,9 @@ use tokio::time::Instant;
 /// Time allowed for a response in addition to the requested wait.
 pub const ON_ITS_WAY: Duration = Duration::from_secs(3);
 
+/// A broker looks for pulls whose wait has ended only at this interval (`PullRequestHoldService`).
+const HOLD_SCAN: Duration = Duration::from_secs(5);
+
 /// No request is pending.
 const NOTHING: u64 = u64::MAX;
 
@@ -25,12 +28,14 @@ pub(super) struct SourceAnswers {
     seen: AtomicU64,
     /// Time at which the response to the oldest pending request is overdue.
     due: AtomicU64,
+    /// Time until which a broker that has answered another request is known to hold this one.
+    held_until: AtomicU64,
 }
 
 impl SourceAnswers {
     pub(super) fn new() -> Self {
-        let [answered, seen] = [AtomicU64::new(0), AtomicU64::new(0)];
-        Self { began: Instant::now(), answered, seen, due: AtomicU64::new(NOTHING) }
+        let [answered, seen, held_until] = Default::default();
+        Self { began: Instant::now(), answered, seen, due: AtomicU64::new(NOTHING), held_until }
     }
 
     /// Records a request with its maximum wait. A repeated request does not extend the time for the first.
@@ -51,9 +56,15 @@ impl SourceAnswers {
         self.due.store(NOTHING, Ordering::Relaxed);
     }
 
+    /// Records that the broker lives, and has no message for the pending request. Its response may then be late.
+    pub(super) fn held(&self) {
+        self.held_until.store(self.now().saturating_add(milliseconds(ON_ITS_WAY)), Ordering::Relaxed);
+    }
+
     /// Records that the source cannot be asked. Whatever is awaited is overdue until the next response.
     pub(super) fn lost(&self) {
         self.due.store(0, Ordering::Relaxed);
+        self.held_until.store(0, Ordering::Relaxed);
     }
 
     /// Records that no response is awaited any more. If one is overdue, this remains so until the next response.
@@ -75,7 +86,8 @@ impl SourceAnswers {
     }
 
     pub(super) fn is_overdue(&self) -> bool {
-        self.now() > self.due.load(Ordering::Relaxed)
+        let due = self.due.load(Ordering::Relaxed);
+        self.now() > self.held_until.load(Ordering::Relaxed).clamp(due, due.saturating_add(milliseconds(HOLD_SCAN)))
     }
 
     /// Returns true if there was a response after `moment`.
@@ -101,6 +113,19 @@ mod tests {
 
     const WAIT: Duration = Duration::from_secs(15);
     const MOMENT: Duration = Duration::from_millis(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_that_lives_may_answer_a_held_pull_one_scan_late() {
+        for (lives, late) in [(false, ON_ITS_WAY), (true, ON_ITS_WAY + HOLD_SCAN)] {
+            let (answers, began) = (SourceAnswers::new(), Instant::now());
+            answers.ask(WAIT);
+            while !answers.is_overdue() {
+                lives.then(|| answers.held());
+                advance(Duration::from_secs(1)).await;
+            }
+            assert_eq!(began.elapsed(), WAIT + late + Duration::from_secs(1));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_question_is_overdue_behind_its_wait_until_an_answer_comes_however_often_it_is_asked() {

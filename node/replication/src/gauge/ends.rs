@@ -42,6 +42,7 @@ impl PartitionGauge {
     pub fn confirm_quiet(&self, end: i64, asked_at: Timestamp) {
         if self.waits_at() == Some(end) {
             self.quiet_at.store(asked_at.0, Ordering::Relaxed);
+            self.answers.held();
         }
     }
 

@@ -185,8 +185,10 @@ impl Client {
             close_if_abandoned: true,
         };
         self.inner.settings.budget.count(&address, RequestKind::Send, 1);
+        let sent = request.encoded_len();
         match session.exchange(request, options).await {
             Ok(reply) => {
+                self.inner.settings.budget.count_bytes(&address, RequestKind::Send, [sent, reply.encoded_len()]);
                 if reply.code != SUCCESS
                     && let Some(sent) = Box::pin(self.send_unbatched(queue, &message, is_typed, &reply)).await
                 {

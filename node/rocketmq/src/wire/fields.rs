@@ -96,6 +96,11 @@ impl Fields {
         self.ends.len()
     }
 
+    /// Size in a binary header, where each name and value has its length before it.
+    pub(super) fn encoded_len(&self) -> usize {
+        self.text.len().saturating_add(self.len().saturating_mul(6))
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()

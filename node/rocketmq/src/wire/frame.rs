@@ -110,6 +110,13 @@ impl Frame {
         Self { code, version: REQUEST_VERSION, opaque: 0, flag: 0, remark: None, fields, body }
     }
 
+    /// Size with a binary header.
+    pub(crate) fn encoded_len(&self) -> usize {
+        const FIXED_BYTES: usize = 29;
+        let parts = [self.remark.as_ref().map_or(0, String::len), self.fields.encoded_len(), self.body.len()];
+        parts.into_iter().fold(FIXED_BYTES, usize::saturating_add)
+    }
+
     #[must_use]
     pub fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0

@@ -68,10 +68,7 @@ pub(super) fn encode_binary(frame: &Frame, out: &mut BytesMut) -> Result<(), Err
     out.put_i32(frame.opaque);
     out.put_i32(frame.flag);
     put_text(frame.remark.as_deref().unwrap_or_default(), out)?;
-    let size = frame.fields.iter().fold(0_usize, |sum, (name, value)| {
-        sum.saturating_add(6).saturating_add(name.len()).saturating_add(value.len())
-    });
-    out.put_i32(i32::try_from(size).map_err(|_| Error::Header("fields too long"))?);
+    out.put_i32(i32::try_from(frame.fields.encoded_len()).map_err(|_| Error::Header("fields too long"))?);
     for (name, value) in frame.fields.iter() {
         out.put_i16(i16::try_from(name.len()).map_err(|_| Error::Header("field name too long"))?);
         out.extend_from_slice(name.as_bytes());

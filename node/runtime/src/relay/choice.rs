@@ -1,11 +1,10 @@
 //! Ranks the nodes that can relay a partition's source to its owner. Pure.
 
 use std::cmp::Reverse;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
-use causeway_core::partition::PartitionId;
 
 /// A node, as known to the owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +28,7 @@ pub fn relays(
     my_region: &Name,
     source_region: &Name,
     nodes: impl IntoIterator<Item = Candidate>,
-    partition: &PartitionId,
+    partition: &impl Hash,
 ) -> Vec<NodeId> {
     if my_region == source_region {
         return Vec::new();
@@ -45,8 +44,8 @@ pub fn relays(
     ranked.into_iter().map(|(.., node)| node).collect()
 }
 
-/// Compared within one process only, so it may differ between builds.
-fn weight(node: NodeId, partition: &PartitionId) -> u64 {
+/// Nodes of different builds may disagree, which only costs a second reading of a table.
+fn weight(node: NodeId, partition: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     (node, partition).hash(&mut hasher);
     hasher.finish()
@@ -57,6 +56,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use causeway_core::ids::StreamId;
+    use causeway_core::partition::PartitionId;
     use causeway_core::topic::QueueId;
     use proptest::prelude::{Strategy, any, prop, prop_assert, prop_assert_eq, proptest};
 

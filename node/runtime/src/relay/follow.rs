@@ -14,6 +14,7 @@ use causeway_replication::read::recreation::RecreationGuard;
 use causeway_replication::read::validate::validate;
 use causeway_replication::traces::{MessageTracer, Onward, Started};
 use causeway_rocketmq::wire::record::Record;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use crate::relay::compression::{Compression, Packer};
@@ -34,6 +35,9 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// Batches above this size, in bytes, are compressed on a blocking thread, so that they do not hold up other tasks.
 const LONG_WORK: usize = 1024 * 1024;
 
+/// Messages that a stock broker returns for one pull.
+pub(super) const PAGE: u32 = 32;
+
 /// The stream is closed, nothing more can be sent.
 pub(crate) struct Over;
 
@@ -47,6 +51,14 @@ pub(crate) struct Following<S> {
     pub(crate) figures: Arc<Figures>,
     /// None if tracing is disabled.
     pub(crate) tracer: Option<MessageTracer>,
+}
+
+struct Position {
+    next: i64,
+    /// Most messages of the next read.
+    at_most: u32,
+    /// True if the last read did not reach the end of the queue.
+    is_behind: bool,
 }
 
 /// Batch that is being collected.
@@ -70,13 +82,16 @@ impl Gathered {
 
 impl<S: Source> Following<S> {
     /// Sends batches until the stream ends with another reply, or the reader is gone.
-    pub(crate) async fn run(mut self) {
-        let mut next = self.follow.from;
+    ///
+    /// A batch takes one of the `places` while the queue has a backlog. Without one it is a single page, so that any
+    /// number of queues needs little memory.
+    pub(crate) async fn run(mut self, places: &Semaphore) {
+        let next = self.follow.from;
         self.source.begin_at(next).await;
-        let mut at_most = self.follow.maximum_messages.max(1);
+        let mut position = Position { next, at_most: self.follow.maximum_messages.max(1), is_behind: false };
         loop {
             // If nothing can be sent, the reason cannot be reported either.
-            let Ok(goes_on) = self.batch(&mut next, &mut at_most).await else { return };
+            let Ok(goes_on) = self.batch(&mut position, places).await else { return };
             if !goes_on {
                 return;
             }
@@ -84,14 +99,24 @@ impl<S: Source> Following<S> {
     }
 
     /// Collects and sends one batch. Returns whether the stream continues.
-    async fn batch(&mut self, next: &mut i64, at_most: &mut u32) -> Result<bool, Over> {
+    async fn batch(
+        &mut self,
+        Position { next, at_most, is_behind }: &mut Position,
+        places: &Semaphore,
+    ) -> Result<bool, Over> {
+        if !self.sender.has_credit() {
+            self.figures.waited_for_credit();
+            self.sender.wait_for_credit().await;
+        }
+        let mut place = is_behind.then(|| places.try_acquire().ok()).flatten();
         let began = Instant::now();
         let batch_bytes = usize::try_from(self.follow.batch_bytes).unwrap_or(usize::MAX);
         let mut gathered: Option<Gathered> = None;
         loop {
             let wait = if gathered.is_none() { self.follow.wait.min(LONGEST_WAIT) } else { Duration::ZERO };
             let asked = Instant::now();
-            let read = match self.source.read(*next, *at_most, wait).await {
+            let messages = if place.is_some() { *at_most } else { PAGE.min(*at_most) };
+            let read = match self.source.read(*next, messages, wait).await {
                 Ok(read) => read,
                 Err(failure) => {
                     self.flush(gathered).await?;
@@ -148,7 +173,9 @@ impl<S: Source> Following<S> {
                 *next = last.queue_offset.saturating_add(1);
             }
             let is_full = batch.writer.bytes() >= batch_bytes;
-            if is_full || *next >= maximum || began.elapsed() >= LONGEST_GATHERING {
+            *is_behind = *next < maximum;
+            place = place.or_else(|| is_behind.then(|| places.try_acquire().ok()).flatten());
+            if is_full || !*is_behind || place.is_none() || began.elapsed() >= LONGEST_GATHERING {
                 self.flush(gathered).await?;
                 return Ok(true);
             }
@@ -167,7 +194,7 @@ impl<S: Source> Following<S> {
     async fn flush(&mut self, gathered: Option<Gathered>) -> Result<(), Over> {
         let Some(Gathered { writer, traced, answered, bounds }) = gathered else { return Ok(()) };
         let (raw, left_out) = (writer.bytes(), writer.left_out());
-        let compression = self.packer.choose(raw);
+        let compression = if self.sender.compresses(raw) { Compression::Off } else { self.packer.choose(raw) };
         let (message, is_packed) = if compression != Compression::Off && raw > LONG_WORK {
             let packing = causeway_host::spawn_blocking(move || writer.finish(answered, bounds, compression));
             packing.await.map_err(|_| Over)?
@@ -178,7 +205,10 @@ impl<S: Source> Following<S> {
             self.packer.learn(is_packed);
         }
         self.figures.relayed(raw, message.len(), left_out);
-        let sent = self.send(message).await;
+        // It only says that the queue is still at its end.
+        let is_empty = raw == 0 && left_out == 0;
+        let sent =
+            if is_empty { self.sender.send_soon(message).await.map_err(|_| Over) } else { self.send(message).await };
         if let Some(tracer) = &mut self.tracer {
             tracer.gone(&traced, None, None, sent.is_err().then_some("reader_gone"));
         }
@@ -195,9 +225,6 @@ impl<S: Source> Following<S> {
     }
 
     async fn send(&mut self, message: Bytes) -> Result<(), Over> {
-        if !self.sender.has_credit() {
-            self.figures.waited_for_credit();
-        }
         self.sender.send(message).await.map_err(|_| Over)
     }
 

@@ -19,6 +19,9 @@ use crate::relay::wire::{Answer, Answered, Batch, Malformed, Piece, Refusal};
 /// A window grows if the reader waited for a full window of bytes within this time.
 const STEADY: Duration = Duration::from_secs(2);
 
+/// Number of time limits that a message may wait while its connection carries a backlog.
+const LIMITS_IN_A_QUEUE: usize = 20;
+
 /// Reason why a relay returned nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Setback {
@@ -118,10 +121,7 @@ impl Following {
     async fn receive(&mut self, limit: Duration) -> Result<Batch, Setback> {
         let (message, was_waited_for) = match self.stream.receive().now_or_never() {
             Some(message) => (message?, false),
-            None => match timeout(limit, self.stream.receive()).await {
-                Ok(message) => (message?, true),
-                Err(_) => return Err(Setback::Silent(limit)),
-            },
+            None => (self.wait(limit).await?, true),
         };
         self.figures.received(message.len());
         if was_waited_for {
@@ -131,6 +131,20 @@ impl Following {
             Answer::Batch(batch) => Ok(batch),
             _ => Err(Setback::Unexpected),
         }
+    }
+
+    /// A message may take longer than `limit` while it waits behind those of other streams. To read directly would only
+    /// fill the line more.
+    async fn wait(&mut self, limit: Duration) -> Result<bytes::Bytes, Setback> {
+        for _ in 0..LIMITS_IN_A_QUEUE {
+            let before = self.stream.large_messages();
+            match timeout(limit, self.stream.receive()).await {
+                Ok(message) => return Ok(message?),
+                Err(_) if self.stream.large_messages() == before => break,
+                Err(_) => {}
+            }
+        }
+        Err(Setback::Silent(limit))
     }
 
     /// Called when the reader had to wait for the network: a larger window may increase the throughput.
@@ -171,6 +185,19 @@ impl Following {
         });
         let Answered { from_slave, connection, .. } = answered;
         Some((Read { records, left_out, bounds, from_slave, traces, connection }, answered))
+    }
+}
+
+impl Batch {
+    /// The reply to a single read. None if it has left out messages.
+    pub(super) fn into_read(self, connection: u64) -> Option<Read> {
+        let mut records = Vec::new();
+        for piece in self.pieces {
+            let Piece::Records(mut more) = piece else { return None };
+            records.append(&mut more);
+        }
+        let (bounds, from_slave) = (self.bounds, self.answered.from_slave);
+        Some(Read { records, left_out: None, bounds, from_slave, traces: None, connection })
     }
 }
 

@@ -1,14 +1,23 @@
 use std::fmt;
+use std::hash::Hash;
 
+use bytes::Bytes;
 use causeway_cluster::Group;
 use causeway_cluster::transport::Error;
 use causeway_cluster::transport::streams::{Opening, Stream};
+use causeway_core::codec;
 use causeway_core::ids::NodeId;
+use causeway_core::name::Name;
 use causeway_core::partition::PartitionId;
+use causeway_core::stream::SlaveReads;
+use causeway_replication::ports::Read;
+use causeway_rocketmq::TableVersion;
+use futures::future::BoxFuture;
 
-use crate::relay::choice;
+use crate::connections::nearby::{WatchedQueue, WatchedTable, Watchers};
 use crate::relay::choice::Candidate;
-use crate::relay::{RelayedQueue, Relays};
+use crate::relay::wire::{Answer, Ask, Wanted};
+use crate::relay::{RelayedQueue, Relays, choice, tables};
 
 /// Relays among the nodes of the cluster, chosen by their committed state and the connections of this node.
 pub struct Members {
@@ -20,12 +29,11 @@ impl Members {
     pub fn new(group: Group) -> Self {
         Self { group }
     }
-}
 
-impl Relays for Members {
-    fn relays_for(&self, source: &RelayedQueue, partition: &PartitionId) -> Vec<NodeId> {
+    /// Nodes in the region of an instance, best first for this key. Empty if this node is there itself.
+    fn beside(&self, instance: &Name, key: &impl Hash) -> Vec<NodeId> {
         let (view, me) = (self.group.view(), self.group.me());
-        let source_region = view.instances.get(&source.instance).map(|instance| &instance.spec.region);
+        let source_region = view.instances.get(instance).map(|instance| &instance.spec.region);
         let Some((mine, source_region)) = view.nodes.get(&me).zip(source_region) else { return Vec::new() };
         if mine.region == *source_region {
             return Vec::new();
@@ -38,7 +46,42 @@ impl Relays for Members {
             draining: !is.accepts_partitions(),
             is_connected: is_connected(node),
         });
-        choice::relays(me, &mine.region, source_region, candidates, partition)
+        choice::relays(me, &mine.region, source_region, candidates, key)
+    }
+
+    /// Sends a request with a single reply.
+    async fn ask(&self, node: NodeId, body: Bytes) -> Option<Bytes> {
+        self.open(node, Opening { body, stripe_key: 0, window: 1 }).ok()?.receive().await.ok()
+    }
+}
+
+impl Watchers for Members {
+    fn read(&self, watched: WatchedTable, known: Option<TableVersion>) -> BoxFuture<'_, Option<TableVersion>> {
+        Box::pin(async move {
+            // All nodes choose the same one for a server, so that they share its readings.
+            let node = *self.beside(&watched.instance, &watched.table.address).first()?;
+            tables::apply(self.ask(node, tables::opening(watched, known.as_ref())?).await?, known).await
+        })
+    }
+
+    fn read_digests(&self, place: WatchedQueue, offset: i64, maximum_messages: u32) -> BoxFuture<'_, Option<Read>> {
+        let WatchedQueue { instance, version, topic, queue } = place;
+        let place = RelayedQueue { instance, version, topic, queue, slave_reads: SlaveReads::MasterGone };
+        Box::pin(async move {
+            let node = *self.beside(&place.instance, &place.topic).first()?;
+            let ask = Ask { place, leave_slave: false, wanted: Wanted::Digests { offset, maximum_messages } };
+            let Answer::Batch(batch) = Answer::parse(self.ask(node, codec::encode(&ask).ok()?.into()).await?).ok()?
+            else {
+                return None;
+            };
+            batch.into_read(0)
+        })
+    }
+}
+
+impl Relays for Members {
+    fn relays_for(&self, source: &RelayedQueue, partition: &PartitionId) -> Vec<NodeId> {
+        self.beside(&source.instance, partition)
     }
 
     fn open(&self, node: NodeId, opening: Opening) -> Result<Stream, Error> {

@@ -9,19 +9,22 @@ use causeway_cluster::StreamServer;
 use causeway_cluster::transport::Peer;
 use causeway_cluster::transport::streams::{NotServed, StreamSender};
 use causeway_core::codec;
+use causeway_core::ids::NodeId;
 use causeway_replication::ports::{Queue as _, Read, Source};
 use causeway_replication::read::recreation::RecreationGuard;
 use causeway_replication::traces::message_tracer::At;
 use causeway_replication::traces::{MessageTracer, Sampling, Tracer};
 use causeway_rules::REVISION;
 use causeway_rules::event::Names;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 
+use crate::connections::nearby::WatchedTable;
 use crate::relay::compression::{Compression, Packer};
-use crate::relay::follow::Following;
+use crate::relay::follow::{Following, PAGE};
 use crate::relay::prefilter::Screen;
 use crate::relay::settings::RelaySettings;
 use crate::relay::stats::Figures;
+use crate::relay::tables;
 use crate::relay::wire::{Answer, Answered, Ask, BatchWriter, Follow, Refusal, RelayedQueue, Screened, Wanted};
 
 /// Opens sources for relaying.
@@ -29,20 +32,17 @@ pub(crate) trait Origins: Send + Sync + 'static {
     type Source: Source;
 
     fn open(&self, place: &RelayedQueue) -> impl Future<Output = Result<Self::Source, Refusal>> + Send;
+
+    /// Reads a table now. None after any failure: the node that asks finds out the reason itself.
+    fn table(&self, table: &WatchedTable) -> impl Future<Output = Option<Bytes>> + Send;
 }
 
 /// Result of a request.
-enum Served<'a, S> {
+enum Served<S> {
     /// A single reply.
     Answered(Bytes),
     /// A stream that follows a queue.
-    Following {
-        source: S,
-        follow: Follow,
-        screen: Box<Screen>,
-        traced: Option<Box<Traced>>,
-        _place: SemaphorePermit<'a>,
-    },
+    Following { source: S, follow: Follow, screen: Box<Screen>, traced: Option<Box<Traced>> },
 }
 
 /// Tracing requested by an owner, and the queue it applies to.
@@ -55,7 +55,9 @@ pub(crate) struct Server<O> {
     origins: O,
     /// Distinguishes the connections of this process from those of earlier ones.
     process: u128,
+    /// One for each stream that collects a large batch.
     places: Semaphore,
+    tables: tables::Sent,
     figures: Arc<Figures>,
     tracer: Option<Arc<Tracer>>,
 }
@@ -63,7 +65,8 @@ pub(crate) struct Server<O> {
 impl<O: Origins> Server<O> {
     pub(crate) fn new(origins: O, process: u128, settings: &RelaySettings, figures: Arc<Figures>) -> Self {
         let places = Semaphore::new(settings.served_streams.min(Semaphore::MAX_PERMITS));
-        Self { origins, process, places, figures, tracer: None }
+        let tables = tables::Sent::new(u64::try_from(process >> 64).unwrap_or_default());
+        Self { origins, process, places, tables, figures, tracer: None }
     }
 
     /// Enables tracing for owners that request it.
@@ -71,14 +74,26 @@ impl<O: Origins> Server<O> {
         Self { tracer, ..self }
     }
 
+    async fn answer_table(
+        &self,
+        from: NodeId,
+        (table, known): (WatchedTable, Option<u64>),
+        mut sender: StreamSender,
+    ) -> Option<()> {
+        let bytes = self.origins.table(&table).await?;
+        sender.send(self.tables.reply((from, table), known, bytes).await?).await.ok()
+    }
+
     async fn answer(&self, opening: &[u8], mut sender: StreamSender) {
         let message = match self.ask(opening).await {
-            Ok(Served::Following { source, follow, screen, traced, _place }) => {
+            Ok(Served::Following { source, follow, screen, traced }) => {
+                sender.set_compression(follow.compression != Compression::Off);
                 let (packer, figures) = (Packer::new(follow.compression), Arc::clone(&self.figures));
                 let (process, _served) = (self.process, self.figures.serves());
                 let tracer = traced.zip(self.tracer.as_ref()).map(|(traced, tracer)| traced.by(tracer));
                 let source = RecreationGuard::new(source);
-                return Following { source, follow, screen, process, sender, packer, figures, tracer }.run().await;
+                let following = Following { source, follow, screen, process, sender, packer, figures, tracer };
+                return following.run(&self.places).await;
             }
             Ok(Served::Answered(message)) => message,
             Err(refusal) => Answer::Refused(refusal).short(),
@@ -87,9 +102,8 @@ impl<O: Origins> Server<O> {
         let _ = sender.send(message).await;
     }
 
-    async fn ask(&self, opening: &[u8]) -> Result<Served<'_, O::Source>, Refusal> {
+    async fn ask(&self, opening: &[u8]) -> Result<Served<O::Source>, Refusal> {
         let ask: Ask = codec::decode(opening).map_err(|_| Refusal::NotUnderstood)?;
-        let place = self.places.try_acquire().map_err(|_| Refusal::Busy)?;
         let source = self.origins.open(&ask.place).await?;
         if ask.leave_slave {
             source.leave_slave();
@@ -106,7 +120,7 @@ impl<O: Origins> Server<O> {
                 screen = screen.with_rules(&rules, names)?;
             }
             let traced = sampling.map(|sampling| Box::new(Traced { sampling, place: ask.place.clone() }));
-            Ok(Served::Following { source: source.clone(), follow, screen: Box::new(screen), traced, _place: place })
+            Ok(Served::Following { source: source.clone(), follow, screen: Box::new(screen), traced })
         };
         let answered = match ask.wanted {
             Wanted::Follow(follow) => return following(follow, None, None, None),
@@ -120,8 +134,13 @@ impl<O: Origins> Server<O> {
             Wanted::FollowTo { follow, share, screened, sampling, .. } => {
                 return following(follow, share, screened, sampling);
             }
-            Wanted::Read { offset, maximum_messages } => {
-                source.read(offset, maximum_messages.max(1), Duration::ZERO).await.map(|read| self.raw(&read))
+            Wanted::Read { offset, maximum_messages } => source
+                .read(offset, maximum_messages.max(1), Duration::ZERO)
+                .await
+                .map(|read| self.raw(&read, Compression::Off)),
+            Wanted::Digests { offset, maximum_messages } => {
+                let read = source.read(offset, maximum_messages.clamp(1, PAGE), Duration::ZERO).await;
+                read.map(|read| self.raw(&without_bodies(read), Compression::Zstd))
             }
             Wanted::Bounds => source.bounds().await.map(|bounds| Answer::Bounds(bounds).short()),
             Wanted::OffsetAt(time) => source.offset_at(time).await.map(|offset| Answer::Offset(offset).short()),
@@ -131,14 +150,19 @@ impl<O: Origins> Server<O> {
     }
 
     /// Encodes a read unchanged.
-    fn raw(&self, read: &Read) -> Bytes {
+    fn raw(&self, read: &Read, compression: Compression) -> Bytes {
         let answered = Answered { process: self.process, connection: read.connection, from_slave: read.from_slave };
         let mut writer = BatchWriter::new();
         match read.records.iter().try_for_each(|record| writer.add(record)) {
-            Ok(()) => writer.finish(answered, read.bounds, Compression::Off).0,
+            Ok(()) => writer.finish(answered, read.bounds, compression).0,
             Err(unsendable) => Answer::Failed(unsendable.into()).short(),
         }
     }
+}
+
+fn without_bodies(mut read: Read) -> Read {
+    read.records.iter_mut().for_each(|record| record.body = vec![0; record.body.len()].into());
+    read
 }
 
 impl Traced {
@@ -152,12 +176,15 @@ impl Traced {
 impl<O: Origins> StreamServer for Server<O> {
     fn serve(
         &self,
-        _from: Arc<Peer>,
+        from: Arc<Peer>,
         opening: Bytes,
         sender: StreamSender,
     ) -> Pin<Box<dyn Future<Output = Result<(), NotServed>> + Send + '_>> {
         Box::pin(async move {
-            self.answer(&opening, sender).await;
+            match tables::asked(&opening) {
+                Some(asked) => _ = Box::pin(self.answer_table(from.identity.node, asked, sender)).await,
+                None => self.answer(&opening, sender).await,
+            }
             Ok(())
         })
     }

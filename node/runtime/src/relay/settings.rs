@@ -18,7 +18,7 @@ pub struct RelaySettings {
     pub node_window_bytes: usize,
     /// A batch is sent when it reaches this size before compression. A single pull may exceed it.
     pub batch_bytes: usize,
-    /// Maximum number of streams that this node serves at once. Each holds about one batch and one reply of a broker.
+    /// Number of streams for which this node collects large batches at once. Others get single replies of a broker.
     pub served_streams: usize,
     /// Timeout of a relay's reply, in addition to the requested wait. Longer than the timeout of a broker.
     pub answer_limit: Duration,

@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::relay::RelayedSource;
 use crate::relay::following::{Following, Setback, parse};
 use crate::relay::selection::{Failure, Way};
-use crate::relay::wire::{Answer, Answered, Ask, Follow, Piece, Refusal, Screened, Wanted};
+use crate::relay::wire::{Answer, Answered, Ask, Follow, Refusal, Screened, Wanted};
 
 /// Request to a source.
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +51,9 @@ enum Got {
 /// Maximum size of the rules sent to a relay, in bytes: they have to fit into the opening of a stream. Larger rules are
 /// applied by the owner only.
 const LONGEST_RULES: usize = MAXIMUM_OPENING_BYTES / 2;
+
+/// First window of a stream while memory is short. It is not counted, so that idle queues leave the room to others.
+const SMALL_WINDOW_BYTES: usize = 16 * 1024;
 
 /// Number of recent connections that keep their number.
 const REMEMBERED: usize = 8;
@@ -78,6 +81,8 @@ struct State {
     has_relayed: bool,
     /// Relaying was interrupted, and has not resumed yet.
     is_interrupted: bool,
+    /// It has returned its window at the end of the queue, and has had no message since.
+    was_idle: bool,
     /// Relays receive rules that check more than tags. False if there are none, or the relay did not understand them.
     sends_rules: bool,
     /// Relays are asked to trace messages. False if tracing is off, or the relay did not understand the request.
@@ -130,6 +135,7 @@ impl<D: Source> RelaySource<D> {
             has_relayed: false,
             target_topic: relayed.target.topic,
             is_interrupted: false,
+            was_idle: false,
             sends_rules: has_rules(&relayed.rules),
             asks_traces: relayed.relaying.settings.sampling.is_some(),
         });
@@ -259,14 +265,8 @@ impl<D: Source> Shared<D> {
         let Answer::Batch(batch) = self.question(node, Wanted::Read { offset, maximum_messages }).await? else {
             return Err(Setback::Unexpected);
         };
-        let mut records = Vec::new();
-        for piece in batch.pieces {
-            let Piece::Records(mut more) = piece else { return Err(Setback::Unexpected) };
-            records.append(&mut more);
-        }
         let connection = self.number(batch.answered);
-        let (bounds, from_slave) = (batch.bounds, batch.answered.from_slave);
-        Ok(Read { records, left_out: None, bounds, from_slave, traces: None, connection })
+        batch.into_read(connection).ok_or(Setback::Unexpected)
     }
 
     async fn follow(
@@ -284,7 +284,7 @@ impl<D: Source> Shared<D> {
                 Some(following) => state.following.insert(following),
                 None => {
                     let wanted = self.wanted(offset, maximum_messages, wait, state);
-                    state.following.insert(self.begin(node, offset, wanted)?)
+                    state.following.insert(self.begin(node, offset, wanted, state.was_idle)?)
                 }
             };
             let at_most = usize::try_from(maximum_messages).ok().and_then(NonZeroUsize::new);
@@ -317,7 +317,7 @@ impl<D: Source> Shared<D> {
             };
             // Nothing is in flight at the end of the queue, so a large window can be returned.
             let is_idle = read.records.is_empty() && read.left_out.is_none();
-            let is_wide = following.window() > settings.first_window_bytes;
+            let is_wide = following.window() > SMALL_WINDOW_BYTES;
             if is_first && let Some(known) = state.known.filter(|known| known.offset < offset) {
                 // Taken out meanwhile, so that a read that is cancelled here does not leave an unchecked stream.
                 let unchecked = state.following.take();
@@ -328,8 +328,9 @@ impl<D: Source> Shared<D> {
             state.known = KnownRecord::last_of(&read, offset).or(state.known);
             let connection = self.number(answered);
             if is_idle && is_wide && self.relayed.relaying.windows.is_scarce() {
-                state.following = None;
+                (state.following, state.was_idle) = (None, true);
             }
+            state.was_idle &= is_idle;
             state.way.worked();
             state.has_relayed = true;
             if std::mem::take(&mut state.is_interrupted) {
@@ -372,11 +373,12 @@ impl<D: Source> Shared<D> {
         }
     }
 
-    fn begin(&self, node: NodeId, from: i64, wanted: Wanted) -> Result<Following, Setback> {
+    fn begin(&self, node: NodeId, from: i64, wanted: Wanted, was_idle: bool) -> Result<Following, Setback> {
         let relaying = &self.relayed.relaying;
         let settings = &relaying.settings;
-        let hold = Hold::new(Arc::clone(&relaying.windows), settings.first_window_bytes);
-        let stream = self.open(node, wanted, settings.first_window_bytes)?;
+        let first = if was_idle || relaying.windows.is_scarce() { 0 } else { settings.first_window_bytes };
+        let hold = Hold::new(Arc::clone(&relaying.windows), first);
+        let stream = self.open(node, wanted, first.max(SMALL_WINDOW_BYTES))?;
         let figures = Arc::clone(&relaying.figures);
         Ok(Following::new(node, stream, hold, settings.window_bytes, from, figures))
     }

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use causeway_cluster::StreamServer;
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::rocketmq::SourceQueue;
 use causeway_replication::traces::Tracer;
-use causeway_rocketmq::Queue;
+use causeway_rocketmq::{Client, Queue};
 use tokio::sync::watch;
 
+use crate::connections::nearby::WatchedTable;
 use crate::connections::{ClientPool, Purpose};
 use crate::relay::serve::{Origins, Server};
 use crate::relay::settings::RelaySettings;
@@ -36,8 +39,15 @@ pub fn server(
 }
 
 impl Registered {
-    fn version(&self, place: &RelayedQueue) -> Option<u64> {
-        self.view.borrow().connection_version(&place.instance)
+    async fn client(&self, instance: &Name, version: u64, purpose: Purpose) -> Result<Client, Refusal> {
+        let is_wanted = || self.view.borrow().connection_version(instance) == Some(version);
+        if !is_wanted() {
+            return Err(Refusal::OtherVersion);
+        }
+        let connected = self.instances.connect(instance, purpose).await;
+        let client = connected.map_err(|error| Refusal::NoClient(error.to_string()))?;
+        // Versions only increase. If the version is the same before and after, the client belongs to it.
+        if is_wanted() { Ok(client) } else { Err(Refusal::OtherVersion) }
     }
 }
 
@@ -45,18 +55,13 @@ impl Origins for Registered {
     type Source = SourceQueue;
 
     async fn open(&self, place: &RelayedQueue) -> Result<SourceQueue, Refusal> {
-        let is_wanted = || self.version(place) == Some(place.version);
-        if !is_wanted() {
-            return Err(Refusal::OtherVersion);
-        }
-        let connected = self.instances.connect(&place.instance, Purpose::Relay(place.slave_reads)).await;
-        let client = connected.map_err(|error| Refusal::NoClient(error.to_string()))?;
-        // Versions only increase. If the version is the same before and after, the client belongs to it.
-        if !is_wanted() {
-            return Err(Refusal::OtherVersion);
-        }
+        let client = self.client(&place.instance, place.version, Purpose::Relay(place.slave_reads)).await?;
         let (topic, broker) = (Arc::from(place.topic.as_str()), Arc::from(place.queue.broker.as_str()));
         // No broker-side filter: the relay filters more precisely, and has to see every message.
         Ok(SourceQueue::new(client, Queue { topic, broker, id: place.queue.queue }))
+    }
+
+    async fn table(&self, WatchedTable { instance, version, table }: &WatchedTable) -> Option<Bytes> {
+        self.client(instance, *version, Purpose::Lookup).await.ok()?.read_table(table).await.ok()
     }
 }

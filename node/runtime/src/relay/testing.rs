@@ -28,6 +28,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
+use crate::connections::nearby::WatchedTable;
 use crate::relay::serve::{Origins, Server};
 use crate::relay::source::RelaySource;
 use crate::relay::stats::Figures;
@@ -94,6 +95,10 @@ impl Origins for MemorySources {
             Some(refusal) => Err(refusal),
             None => Ok(self.queue.clone()),
         }
+    }
+
+    async fn table(&self, _table: &WatchedTable) -> Option<Bytes> {
+        None
     }
 }
 

@@ -243,12 +243,15 @@ async fn a_window_grows_while_the_network_is_waited_for_and_stays_within_its_bou
     read_all(&first, 0, 4_000).await;
     assert_eq!(pair.windows.held(), 160_000, "the largest window");
     read_all(&second, 0, 2_000).await;
-    assert_eq!(pair.windows.held(), 200_000, "all that there is room for");
+    assert_eq!(pair.windows.held(), 160_000 + 16_384, "all that there is room for");
     read_all(&source, 0, 10).await;
-    assert_eq!(pair.windows.held(), 220_000, "a stream always gets its first window");
+    let others = pair.windows.held() - 160_000;
+    assert!(others <= 40_000, "a further stream gets only a small window");
     // At the end of its queue, the large window is returned.
     assert!(first.read(4_000, 1_024, WAIT).await.unwrap().records.is_empty());
-    assert_eq!(pair.windows.held(), 60_000);
+    assert_eq!(pair.windows.held(), others);
+    assert!(first.read(4_000, 1_024, WAIT).await.unwrap().records.is_empty());
+    assert_eq!(pair.windows.held(), others, "and not taken again while nothing arrives");
     drop((first, second, source));
     assert_eq!(pair.windows.held(), 0);
 }

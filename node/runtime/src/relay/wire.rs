@@ -105,6 +105,8 @@ pub(crate) enum Wanted {
         sampling: Option<Sampling>,
         topic: u32,
     },
+    /// Like `Read`, with zeros in place of the bodies. Their lengths and checksums stay.
+    Digests { offset: i64, maximum_messages: u32 },
 }
 
 /// Rules applied by a relay, as in [`Wanted::FollowRules`].

@@ -203,6 +203,8 @@ metrics! {
         "Times that this node turned to reading a source directly because its relays failed.";
     BROKER_REQUESTS = Counter "causeway_broker_requests_total", "requests", &["rocketmq", "address", "kind"],
         "Requests of this node to a broker or name server of an instance: pull, send, offset, route or admin.";
+    BROKER_BYTES = Counter "causeway_broker_bytes_total", "bytes", &["rocketmq", "kind", "direction"],
+        "Bytes of the answered requests of this node to an instance: sent or received. Without TLS and packet headers.";
     BROKER_WAITS = Counter "causeway_broker_budget_wait_seconds_total", "seconds", &["rocketmq", "address"],
         "Time that administrative requests of this node waited for the budget of a broker.";
     NETWORK_WAITS = Counter "causeway_network_wait_seconds_total", "seconds", &["network", "limit"],

@@ -16,6 +16,7 @@ use causeway_core::verified::DifferenceKind;
 use causeway_replication::gauge::PartitionFigures;
 use causeway_rocketmq::{Requests, Tally};
 
+use crate::connections::budgets::bytes_by_kind;
 use crate::status::StatusBoard;
 use crate::status::survey::{PartitionSurvey, StreamSurvey, survey_one};
 use crate::telemetry::members::{Membership, membership};
@@ -93,12 +94,18 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>, options: ScrapeOpti
         let count = errors.get(code).copied().unwrap_or(0);
         page.count(&names::ERRORS, &[("class", class(*code)), ("code", &code.to_string())], count);
     }
-    for (instance, address, Requests { counts, waited }) in sources.requests {
+    for (instance, address, Requests { counts, waited, .. }) in sources.requests {
         let [instance, address] = [("rocketmq", instance.as_str()), ("address", address.as_str())];
         for (kind, count) in counts {
             page.count(&names::BROKER_REQUESTS, &[instance, address, ("kind", kind.word())], *count);
         }
         page.add(&names::BROKER_WAITS, &[instance, address], Some(waited.as_secs_f64()));
+    }
+    for ((instance, kind), bytes) in bytes_by_kind(sources.requests) {
+        for (direction, bytes) in ["sent", "received"].into_iter().zip(bytes) {
+            let labels = [("rocketmq", instance.as_str()), ("kind", kind.word()), ("direction", direction)];
+            page.count(&names::BROKER_BYTES, &labels, bytes);
+        }
     }
     sources.networks.iter().for_each(|(network, tally)| limits(page, network, tally));
     if let Some(raft) = sources.raft {

@@ -12,11 +12,15 @@ use causeway_replication::transform::rulebook::Rulebook;
 use causeway_replication::verify::compare::Subject;
 use std::sync::Arc;
 
+use crate::connections::nearby::WatchedQueue;
 use crate::connections::{ClientPool, Purpose};
 use crate::supervisor::launch::PartitionSnapshot;
+use crate::verification::digests::DigestSource;
 
 pub struct Pair {
     pub source: SourceQueue,
+    /// The same queue for a comparison. Its bodies may be zeros.
+    pub digests: DigestSource,
     pub target: TargetQueue,
     committed: PartitionSnapshot,
     rules: Rulebook,
@@ -42,10 +46,21 @@ impl Pair {
         // Does not use the clients that copy messages, so that copying never waits for these reads.
         let client = instances.connect(spec.source_route(), Purpose::Lookup).await?;
         let queue = queue_of(&spec.source.topic, &partition.source(id).queue_id());
+        let reads_bodies = committed.stream.keeps_delayed()
+            || !spec.rules.are_only_tags()
+            || earlier.iter().any(|past| !past.rules.are_only_tags());
+        let place = WatchedQueue {
+            instance: spec.source.instance.clone(),
+            version: committed.source_version,
+            topic: spec.source.topic.clone(),
+            queue: partition.source(id).queue_id(),
+        };
+        let watchers = instances.watchers().filter(|_| !reads_bodies && spec.networks.source.is_none());
         let source = SourceQueue::new(client, queue);
+        let digests = DigestSource { direct: source.clone(), relayed: watchers.map(|all| (all, place)) };
         let client = instances.connect(spec.target_route(), Purpose::Lookup).await?;
         let target = TargetQueue { client, queue: queue_of(&spec.target.topic, &partition.target) };
-        Ok(Some(Self { source, target, committed, rules, known_from }))
+        Ok(Some(Self { source, digests, target, committed, rules, known_from }))
     }
 
     pub fn subject(&self) -> Subject<'_> {

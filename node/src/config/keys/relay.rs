@@ -31,15 +31,15 @@ pub(super) const KEYS: &[Key] = &[
         1_048_576,
         17_179_869_184,
         "What the windows of all partitions of this node may have together; it bounds their memory. When it is used up, none \
-         grows any more, and a further partition still begins with its first window.",
+         grows any more, and a further partition still begins with a small window.",
     ),
     integer(
         "relay.served_streams",
         512,
         1,
         4_096,
-        "Streams that this node serves at once, one for each partition of other nodes that it reads for. Each holds about a \
-         quarter of a MiB and one answer of a broker. Further ones are read through another node, or directly.",
+        "Partitions of other nodes whose backlog this node sends in large batches at once. Each holds about a quarter of \
+         a MiB. Any number of further ones is sent one answer of a broker at a time.",
     ),
     integer(
         "relay.stream_connections",

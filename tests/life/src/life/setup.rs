@@ -112,7 +112,8 @@ impl Life {
         if self.setup.hosted() == Some(at) {
             rocketmq["hosted"] = self.hosted_settings();
         }
-        json!({ "name": name, "region": name, "rocketmq": rocketmq })
+        let region = if self.setup.has(Feature::FarNodes) { format!("far-{name}") } else { name.to_owned() };
+        json!({ "name": name, "region": region, "rocketmq": rocketmq })
     }
 
     pub(super) fn new_link(&self, name: &str, source: usize, target: usize) -> Value {

@@ -60,6 +60,8 @@ pub(super) struct Broker {
     pub(super) address: SocketAddr,
     pub(super) instance: usize,
     is_old: bool,
+    /// Spaces after the table of offsets, in place of other groups.
+    padding: usize,
     name_server: Rc<RefCell<NameServer>>,
     /// Secrets by access key; empty without access control.
     users: BTreeMap<String, String>,
@@ -87,6 +89,7 @@ impl Broker {
             address,
             instance,
             is_old: setup.is_old(instance),
+            padding: if setup.has(Feature::LargeTables) { 16 << 10 } else { 0 },
             name_server: Rc::clone(name_server),
             users: BTreeMap::from_iter(setup.has(Feature::Passwords).then(|| (ADMIN.0.into(), ADMIN.1.into()))),
             disk: Disk::default(),

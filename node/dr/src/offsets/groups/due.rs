@@ -12,6 +12,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use causeway_core::ids::StreamId;
 use causeway_core::link::{GroupTopic, Link};
 use causeway_core::partition::Partition;
 use causeway_core::shared_map::SharedMap;
@@ -40,6 +41,8 @@ pub(in crate::offsets) struct DueGroups {
     pub(super) queues: [HashSet<u64>; 2],
     /// True if several source queues are copied into one.
     shares_queues: bool,
+    /// True if the link, a stream or a home has changed since the comparison before. Others may have written offsets.
+    pub(super) has_news: bool,
 }
 
 /// What all groups depend on.
@@ -77,9 +80,16 @@ impl DueGroups {
             left_out: scope.left_out.clone(),
         };
         // A broker that is away may have lost its last queue of the link, and is not to be waited for any more.
-        let is_outdated =
-            self.missing.iter().any(|brokers| !brokers.is_empty()) && !view.streams_changed_since(&before).is_empty();
-        if is_outdated || self.setting.as_ref().is_none_or(|(known, at)| *known != setting || at.elapsed() >= ALL_EVERY)
+        let changed_streams = view.streams_changed_since(&before);
+        let is_outdated = self.missing.iter().any(|brokers| !brokers.is_empty()) && !changed_streams.is_empty();
+        let homes = before.link_by_id(link.id).into_iter().flat_map(|known| link.homes.changes_since(&known.homes));
+        let moved = Vec::from_iter(homes.map(|change| change.key.group.clone()));
+        let is_own = |id: &StreamId| view.stream_by_id(*id).is_some_and(|stream| stream.is_of_link(&link.spec.name));
+        self.has_news = self.setting.as_ref().is_none_or(|(known, _)| *known != setting)
+            || changed_streams.iter().any(is_own)
+            || !moved.is_empty();
+        if is_outdated
+            || self.setting.as_ref().is_none_or(|(known, at)| *known != setting || source.far.is_turn(*at, ALL_EVERY))
         {
             (self.groups, self.setting) = (None, Some((setting, Instant::now())));
             (self.brokers, self.queues, self.shares_queues) = Default::default();
@@ -91,7 +101,7 @@ impl DueGroups {
             let spec = &view.stream_by_id(stream)?.spec;
             [&spec.source, &spec.target].into_iter().find(|end| end.instance == *way.0).map(|end| end.topic.as_str())
         };
-        let topics: HashSet<&str> = view.streams_changed_since(&before).into_iter().filter_map(topic_of).collect();
+        let topics: HashSet<&str> = changed_streams.into_iter().filter_map(topic_of).collect();
         if !topics.is_empty() {
             self.include(&Queues::new(ends, scope, |topic| topics.contains(topic)));
         }
@@ -116,8 +126,7 @@ impl DueGroups {
             self.add(source.readers(topic).filter(has_new).filter_map(|full| ends.source_names.own(full)));
         }
         self.add(topics.iter().flat_map(|topic| source.readers(topic)).filter_map(|full| ends.source_names.own(full)));
-        let homes = before.link_by_id(link.id).into_iter().flat_map(|known| link.homes.changes_since(&known.homes));
-        self.add(homes.map(|change| change.key.group.clone()));
+        self.add(moved);
         None
     }
 

@@ -10,6 +10,7 @@ use causeway_replication::request_error::{RequestError, code_of};
 use causeway_rocketmq::{Client, CommittedOffset, OffsetChanges, OffsetTable};
 use futures::StreamExt as _;
 
+use super::far::{self, Far, GroupQueue};
 use super::{Offsets, TopicQueue};
 
 /// Number of brokers asked concurrently.
@@ -30,6 +31,7 @@ pub(super) struct OffsetTables {
     pub(super) moved: BTreeSet<String>,
     /// Set when an offset is gone.
     pub(super) has_removed: bool,
+    pub(super) far: Far,
     tables: BTreeMap<String, OffsetTable>,
 }
 
@@ -44,12 +46,23 @@ impl OffsetTables {
         let (mut tables, mut missing) = (std::mem::take(&mut self.tables), Missing::new());
         self.moved.clear();
         let known = Vec::from_iter(tables.keys().cloned());
-        let asked = brokers.iter().map(|broker| {
-            let mut table = tables.remove(broker).unwrap_or_default();
-            async move { (broker.clone(), client.refresh_offsets(broker, &mut table).await, table) }
-        });
+        let period = far::period();
+        let asked = Vec::from_iter(brokers.iter().map(|broker| {
+            let (mut table, wanted) = (tables.remove(broker).unwrap_or_default(), self.far.take(broker, period));
+            async move {
+                match advance(client, broker, &mut table, wanted.as_deref()).await {
+                    Some(changes) => (broker.clone(), Ok(changes), table, true),
+                    None => (broker.clone(), client.refresh_offsets(broker, &mut table).await, table, false),
+                }
+            }
+        }));
         let mut asked = futures::stream::iter(asked).buffer_unordered(CONCURRENCY);
-        while let Some((broker, changes, table)) = asked.next().await {
+        while let Some((broker, changes, table, is_partial)) = asked.next().await {
+            if is_partial {
+                self.far.note_partial(&broker);
+            } else {
+                self.far.note_whole(&broker, (changes.is_ok() && table.is_costly()).then_some(period));
+            }
             match changes {
                 Ok(changes) => {
                     self.apply(&broker, changes, known.contains(&broker));
@@ -73,6 +86,27 @@ impl OffsetTables {
             Some(failure) if self.tables.is_empty() => Err(failure.clone()),
             _ => Ok(missing),
         }
+    }
+
+    /// Reads those of the offsets that the last reading has not covered. Returns the groups of which one may differ
+    /// from what is known. The next reading shows how.
+    pub(super) async fn changed_among(&mut self, client: &Client, offsets: Vec<GroupQueue>) -> BTreeSet<String> {
+        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
+        for offset in offsets.into_iter().filter(|(_, place)| self.far.is_unsure(place)) {
+            by_broker.entry(offset.1.queue.broker.clone()).or_default().push(offset);
+        }
+        let mut changed = BTreeSet::new();
+        for (broker, offsets) in by_broker {
+            let Some(table) = self.tables.get_mut(&broker) else { continue };
+            if let Some(changes) = advance(client, &broker, table, Some(&offsets)).await {
+                changed.extend(changes.written.iter().map(|offset| offset.group.clone()));
+                self.apply(&broker, changes, true);
+            } else {
+                changed.extend(offsets.into_iter().map(|(group, _)| group));
+                self.far.want_whole();
+            }
+        }
+        changed
     }
 
     fn apply(&mut self, broker: &str, OffsetChanges { written, removed }: OffsetChanges, was_read: bool) {
@@ -121,6 +155,17 @@ impl OffsetTables {
         let changed = std::mem::take(&mut self.changed).into_iter();
         changed.filter(|(_, queue)| queues.contains(queue)).map(|(group, _)| group).collect()
     }
+}
+
+/// None if the whole table has to be read.
+async fn advance(
+    client: &Client,
+    broker: &str,
+    table: &mut OffsetTable,
+    wanted: Option<&[GroupQueue]>,
+) -> Option<OffsetChanges> {
+    let wanted = Vec::from_iter(wanted?.iter().map(|(group, place)| (group.as_str(), place.queue())));
+    client.advance_offsets(broker, table, &wanted).await
 }
 
 pub(super) fn has_topic(offsets: &Offsets, topic: &str) -> bool {

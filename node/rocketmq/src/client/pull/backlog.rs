@@ -14,6 +14,7 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::route::Queue;
 use crate::sessions::Purpose;
+use crate::wire::frame::Frame;
 
 /// A larger page may have ended at the broker's limit of 64 KiB from disk. The next one would then have another number
 /// of messages, and all pages behind it would be read in vain.
@@ -78,11 +79,14 @@ impl Client {
             frame
         };
         self.inner.settings.budget.count(master, RequestKind::Pull, pages.len());
-        let requests = pages.iter().map(encode).collect();
+        let requests = Vec::from_iter(pages.iter().map(encode));
+        let size = |frames: &[Frame]| frames.iter().map(Frame::encoded_len).sum();
+        let sent = size(&requests);
         let Some(frames) = session.exchange_all(requests, timeout).await else {
             tracing::debug!(%master, topic = %queue.topic, ?timeout, "further pages were not answered");
             return None;
         };
+        self.inner.settings.budget.count_bytes(master, RequestKind::Pull, [sent, size(&frames)]);
         records.reserve(records.len().saturating_mul(pages.len()));
         for (page, frame) in pages.iter().zip(&frames) {
             let (found, _) = answer::interpret(master, page, frame, false)

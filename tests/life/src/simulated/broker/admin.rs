@@ -76,7 +76,10 @@ impl Broker {
             }
             request::QUERY_CONSUMER_OFFSET => offset(self.committed(asked)?),
             request::QUERY_MESSAGE => self.query(asked)?,
-            request::GET_ALL_CONSUMER_OFFSET => table("offsetTable", &self.offsets),
+            request::GET_ALL_CONSUMER_OFFSET => {
+                let answer = table("offsetTable", &self.offsets);
+                Frame { body: [&answer.body[..], &vec![b' '; self.padding]].concat().into(), ..answer }
+            }
             request::GET_ALL_DELAY_OFFSET => table("offsetTable", &self.disk.delivered),
             request::GET_ALL_TOPIC_CONFIG => table("topicConfigTable", &self.disk.topics),
             request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => table("subscriptionGroupTable", &self.disk.groups),
