@@ -37,6 +37,9 @@ const WAITING_BYTES: usize = 32 << 20;
 /// Pauses between queries for the route of a new topic, in milliseconds.
 const ROUTE_PAUSES: [u64; 6] = [20, 100, 300, 1_000, 1_000, 2_000];
 
+/// Time in which a proxy has read a route again.
+const PROXY_PAUSE: Duration = Duration::from_millis(500);
+
 pub(crate) struct Message {
     pub(crate) body: Bytes,
     pub(crate) properties: Bytes,
@@ -394,7 +397,14 @@ async fn create_missing(client: &Client, topic: &str, queues: u32) -> Result<(),
 async fn route(client: &Client, topic: &str, queues: u32) -> Result<Arc<Route>, Error> {
     let mut route = client.route(topic).await;
     if matches!(route, Err(Error::TopicMissing { .. })) {
-        create_missing(client, topic, queues).await?;
+        match create_missing(client, topic, queues).await {
+            // Its customer may have created it. A proxy repeats its last answer once, while it asks again.
+            Err(refusal @ Error::NotCreated(_)) => {
+                tokio::time::sleep(PROXY_PAUSE).await;
+                return client.refresh_route(topic).await.map_err(|_| refusal);
+            }
+            created => created?,
+        }
     }
     for pause in ROUTE_PAUSES {
         if !matches!(route, Err(Error::TopicMissing { .. })) {
