@@ -105,6 +105,8 @@ mod soak {
         estate.regions.wire.set_cut(false);
         let crossed = estate.regions.count(|| estate.traffic.wait_copied(&estate.brokers[1]));
         println!("catching up uses {:.2} of the line: {crossed:.0?}", crossed.all / BYTES_PER_SECOND as f64);
+        // The broker has closed the idle connection.
+        estate.traffic.move_to(&estate.brokers[0]);
         estate.copy(5);
         estate.regions.command("link verify dr0");
     }
