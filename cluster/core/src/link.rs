@@ -385,6 +385,8 @@ extensions! {
         823 => written_before_refill: WrittenOffsets,
         /// By queue of the primary: the first offset that was not copied before a refill, until the comparison ends.
         824 => uncopied_before_refill: SharedMap<(Endpoint, QueueId), i64>,
+        /// True if the last refill began before the decision that follows a failover.
+        825 => refilled_undecided: bool,
     }
 }
 

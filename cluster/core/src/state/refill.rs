@@ -65,6 +65,7 @@ impl State {
                 !brokers.is_empty()
             });
             link.extensions.refilled_at = entry.has_deadlines().then_some(entry.at);
+            link.extensions.refilled_undecided = entry.has_deadlines() && link.undecided;
             link.extensions.uncopied_before_refill = uncopied.unwrap_or_default();
         });
         Ok(())

@@ -203,6 +203,7 @@ fn topic_of(stream: &Stream) -> &str {
 /// A link without topics has no past of its own.
 fn take_past(link: &mut Link, past: &Link) {
     link.extensions.refilled_at = past.extensions.refilled_at;
+    link.extensions.refilled_undecided = past.extensions.refilled_undecided;
     link.primary = past.primary.clone();
     link.spec.extensions.starts_switched = past.spec.extensions.starts_switched;
     link.extensions.produced_since = past.extensions.produced_since.clone();

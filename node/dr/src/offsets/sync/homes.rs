@@ -46,7 +46,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let (link, (source, target)) = (self.link, self.way);
         let mut homes = BTreeMap::new();
         // After a failover all groups are at the primary, and the offsets at the standby may be those of an old topic.
-        let has_failed_over = link.undecided || link.extensions.lost_at > link.extensions.refilled_at;
+        let past = &link.extensions;
+        let has_failed_over = link.undecided || past.refilled_undecided || past.lost_at > past.refilled_at;
         if !link.is_closed(source) || !link.is_refill_asked() || has_failed_over || !comparison.missing.is_empty() {
             return homes;
         }
