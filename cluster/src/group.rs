@@ -325,6 +325,12 @@ impl Group {
         self.shared.wire.get().map(|wire| wire.transport.peers()).unwrap_or_default()
     }
 
+    /// Bytes so far on the connections that this node has opened to others.
+    #[must_use]
+    pub fn traffic(&self) -> Vec<crate::transport::Traffic> {
+        self.shared.wire.get().map(|wire| wire.transport.traffic()).unwrap_or_default()
+    }
+
     /// Current knowledge about the other nodes, for explaining errors.
     #[must_use]
     pub fn explainer(&self) -> ErrorExplainer {

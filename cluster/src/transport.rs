@@ -35,6 +35,7 @@ mod single_request;
 mod socket;
 pub mod streams;
 mod tls;
+mod traffic;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -63,6 +64,7 @@ pub use server::RejectedConnection;
 pub use settings::Settings;
 pub use single_request::{Answer, Caller};
 pub use tls::{Expiry, Tls, TlsFiles};
+pub use traffic::Traffic;
 
 use handshake::Endpoint;
 use large::Completion;
@@ -223,6 +225,12 @@ impl Transport {
     pub fn peers(&self) -> BTreeMap<NodeId, PeerStatus> {
         let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
         peers.iter().filter_map(|(node, connections)| Some((*node, connections.link.status()?))).collect()
+    }
+
+    /// Bytes so far on the connections that this node has opened.
+    #[must_use]
+    pub fn traffic(&self) -> Vec<Traffic> {
+        self.endpoint.traffic.read()
     }
 
     /// Latest rejected connections, oldest first; at most 32.

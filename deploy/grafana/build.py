@@ -68,6 +68,7 @@ def of_link(metric, legend="{{link}}"):
 def links():
     of_streams = "sum by (stream) (rate(causeway_stream_written_messages_total[$__rate_interval]))"
     members = f"max by (link, stream) (causeway_link_stream_info{{{LINK}}})"
+    crossing = "rate(causeway_cross_region_bytes_total[$__rate_interval])"
     groups = f"max by (link, group) (causeway_link_group_repeated_messages{{{LINK}}})"
     return [
         timeline("Readiness", VERDICTS, "Whether the standby could take over. A gap means unknown.",
@@ -89,6 +90,8 @@ def links():
               ("{{link}} {{state}}", f"max by (link, state) (causeway_link_streams{{{LINK}}}) > 0")),
         timeline("Primary", [("", "gray"), ("takes producers", "blue")], "Changes with a switchover or failover.",
                  ("{{link}} {{primary}}", f"max by (link, primary) (causeway_link_info{{{LINK}}})")),
+        chart("Bytes between regions", "Bps", "Both directions, for all links. Empty if everything is in one region.",
+              ("{{region}} {{purpose}}", f"sum by (region, purpose) ({crossing})")),
         chart("Age of the last check", "s", "Readiness, RTO and figures of consumer groups are this old.",
               of_link("check_age_seconds")),
     ]

@@ -15,9 +15,9 @@ import org.apache.rocketmq.common.message.MessageExt;
  * A simple bridge, for comparison in the benchmark: a push consumer whose listener sends to the other cluster. It keeps
  * neither order nor all fields.
  *
- * <p>Options: --name-server (source), --target-name-server, --topic, --target-topic, --messages N, --group NAME,
- * --mode single|batch, --threads N. Ends after N messages and prints its wall time (from the first message) and its own
- * processor time (from process start).
+ * <p>Options: --name-server (source), --target-name-server, --topic LIST, --target-topic, --messages N, --group NAME,
+ * --mode single|batch, --threads N. Without --target-topic, copies keep their topic. Ends after N messages and
+ * prints its wall time (from the first message) and its own processor time (from process start).
  */
 public final class Bridge {
     private Bridge() {
@@ -27,7 +27,7 @@ public final class Bridge {
         Arguments arguments = new Arguments(args);
         long wanted = Long.parseLong(arguments.text("messages"));
         boolean batches = arguments.text("mode", "single").equals("batch");
-        String target = arguments.text("target-topic");
+        String target = arguments.text("target-topic", "");
         int threads = (int) arguments.number("threads", 20);
 
         DefaultMQProducer producer = new DefaultMQProducer("causeway-bridge", Arguments.hook());
@@ -43,7 +43,9 @@ public final class Bridge {
         if (batches) {
             consumer.setConsumeMessageBatchMaxSize(32);
         }
-        consumer.subscribe(arguments.text("topic"), "*");
+        for (String topic : arguments.text("topic").split(",")) {
+            consumer.subscribe(topic, "*");
+        }
 
         AtomicLong sent = new AtomicLong();
         AtomicLong first = new AtomicLong();
@@ -80,7 +82,7 @@ public final class Bridge {
     }
 
     private static Message copy(MessageExt message, String topic) {
-        Message copy = new Message(topic, message.getBody());
+        Message copy = new Message(topic.isEmpty() ? message.getTopic() : topic, message.getBody());
         copy.setFlag(message.getFlag());
         message.getProperties().forEach((name, value) -> {
             if (!MessageConst.STRING_HASH_SET.contains(name)) {

@@ -9,7 +9,8 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
@@ -40,7 +41,9 @@ pub struct Regions {
     lines: Vec<(&'static str, LongLine)>,
     pub primary: Cluster,
     pub standby: Cluster,
-    _folder: TempDir,
+    /// Addresses of the primary and the standby that lead over the wire.
+    pub access: [Access; 2],
+    folder: TempDir,
 }
 
 /// Bytes a second in both directions together.
@@ -77,15 +80,36 @@ impl Regions {
             settings.keys.extend(files.settings().keys);
             settings
         });
-        let [primary, standby] = [PRIMARY, STANDBY].map(|region| {
+        let [(primary, at_primary), (standby, at_standby)] = [PRIMARY, STANDBY].map(|region| {
             let settings = ClusterSettings { announced: Some(ANNOUNCED), ..ClusterSettings::new(Version::V5_5_0) };
             let cluster = Cluster::start(ClusterSettings { name: region.to_owned(), ..settings });
             line("brokers", region, &cluster.brokers[0].announced(), &cluster.brokers[0].address());
             let name_servers = vec![line("name servers", region, "127.0.0.1:0", &cluster.name_servers()[0])];
-            members.any().register(region, &Access { name_servers, ..cluster.access() });
-            cluster
+            let access = Access { name_servers, ..cluster.access() };
+            members.any().register(region, &access);
+            (cluster, access)
         });
-        Self { members, wire, lines, primary, standby, _folder: folder }
+        Self { members, wire, lines, primary, standby, access: [at_primary, at_standby], folder }
+    }
+
+    /// A process whose command has this text is in the region of the first node.
+    pub fn beside_first_node(&self) -> String {
+        self.folder.path().join(name(0)).display().to_string()
+    }
+
+    /// Waits until a link copies so many topics in both directions, without a lag.
+    pub fn wait_both_ways(&self, link: &str, topics: u64) {
+        self.members.any().wait_for(
+            &format!("/v1/links/{link}"),
+            "both directions",
+            Duration::from_secs(600),
+            |link| {
+                let runs =
+                    link["figures"]["stream_states"]["running"] == topics * 2 && link["figures"]["lag_messages"] == 0;
+                sleep(Duration::from_secs((!runs).into()));
+                runs
+            },
+        );
     }
 
     /// Runs a command at the first running node, and returns its output.

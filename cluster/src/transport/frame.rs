@@ -20,6 +20,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::error::ConnectionError;
+use super::traffic::Counter;
 
 /// Minimum buffer size for reading, and maximum size allocated ahead of the received data, in bytes.
 const READ_BYTES: usize = 16 * 1024;
@@ -277,11 +278,12 @@ pub(crate) struct FrameReader<R> {
     pub(crate) maximum: usize,
     /// Maximum time without data.
     pub(crate) silence: Duration,
+    pub(crate) counter: Counter,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(crate) fn new(stream: R, maximum: usize, silence: Duration) -> Self {
-        Self { stream, buffer: BytesMut::new(), maximum, silence }
+        Self { stream, buffer: BytesMut::new(), maximum, silence, counter: Counter::default() }
     }
 
     /// Reads the next frame. After an error, nothing more can be read.
@@ -297,7 +299,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
             match timeout(self.silence, self.stream.read_buf(&mut self.buffer)).await {
                 Ok(Ok(0)) => return Err(ConnectionError::Closed),
-                Ok(Ok(_)) => {}
+                Ok(Ok(bytes)) => self.counter.add(bytes),
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_) => return Err(ConnectionError::Silent { waited: self.silence }),
             }
@@ -324,11 +326,12 @@ pub(crate) struct FrameWriter<W> {
     stream: W,
     /// Maximum time in which the other side receives no data.
     stall: Duration,
+    pub(crate) counter: Counter,
 }
 
 impl<W: AsyncWrite + Unpin> FrameWriter<W> {
     pub(crate) fn new(stream: W, stall: Duration) -> Self {
-        Self { stream, stall }
+        Self { stream, stall, counter: Counter::default() }
     }
 
     /// Writes a frame. Header and body are written separately, to avoid copying the body.
@@ -336,6 +339,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         let (head, body) = frame.parts()?;
         let mut rest = head.chain(body);
         tracing::trace!(kind = frame.kind(), bytes = rest.remaining(), "a frame is sent");
+        self.counter.add(rest.remaining());
         while rest.has_remaining() {
             let written = timeout(self.stall, self.stream.write_buf(&mut rest)).await;
             if self.checked(written)? == 0 {

@@ -23,6 +23,7 @@ use super::registry::{ProcessGuard, Registry};
 use super::settings::Settings;
 use super::socket::{self, LINGER_BYTES, Stream};
 use super::tls::Tls;
+use super::traffic::Counters;
 use crate::settings_fault::SettingsFault;
 
 /// Maximum frame size during the handshake, in bytes.
@@ -48,6 +49,7 @@ pub(crate) struct Endpoint {
     hello: Bytes,
     streams_hello: Bytes,
     pub(crate) registry: Registry,
+    pub(crate) traffic: Counters,
 }
 
 /// A connection after a successful handshake.
@@ -81,7 +83,8 @@ impl Endpoint {
         let (Ok(hello), Ok(streams_hello)) = (me.encode(), for_streams.encode()) else {
             return fault("name", "cannot be sent");
         };
-        Ok(Self { settings, security, hello, streams_hello, registry: Registry::new(me.clone()), me })
+        let (registry, traffic) = (Registry::new(me.clone()), Counters::default());
+        Ok(Self { settings, security, hello, streams_hello, registry, traffic, me })
     }
 
     /// Opens a connection to `address` (`host:port`).
@@ -117,7 +120,11 @@ impl Endpoint {
             let caller = Caller { address, certificate };
             match self.validate(&other, expected, caller, |_| Ok(())).await {
                 // The purpose in the response is not relevant.
-                Ok(((peer, _), process_guard)) => Ok(self.connection((peer, purpose), process_guard, reader, writer)),
+                Ok(((peer, _), process_guard)) => {
+                    [writer.counter, reader.counter] =
+                        self.traffic.of(&peer.identity.region, purpose == Purpose::Streams);
+                    Ok(self.connection((peer, purpose), process_guard, reader, writer))
+                }
                 Err(refusal) => Err(refuse(reader, writer, refusal).await),
             }
         })

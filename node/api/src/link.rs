@@ -376,6 +376,10 @@ pub struct LinkFigures {
     pub rpo_seconds: Option<f64>,
     /// Copies written a second.
     pub copied_messages_per_second: Option<f64>,
+    /// Bytes a second that nodes exchange with the regions of its instances from other regions, for all links together
+    /// and by purpose. The average of a minute; left out if no byte has crossed, or a node does not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cross_region_bytes_per_second: Option<BTreeMap<String, u64>>,
 }
 
 impl LinkView {

@@ -105,6 +105,9 @@ pub struct Assessment {
     pub bytes_per_second: u64,
     /// Estimated time until the copy has caught up; none if it never would, or a size is not known.
     pub copy_seconds: Option<u64>,
+    /// Estimated need of a line to another region, once the copy has caught up; none if a size is not known.
+    #[serde(default)]
+    pub cross_region_bytes_per_second: Option<Bandwidth>,
     /// The proposed order, for topics that no link copies yet.
     pub waves: Vec<Wave>,
     /// The waves for `causeway apply`; none without a new instance.
@@ -113,6 +116,16 @@ pub struct Assessment {
     pub missing: Vec<String>,
     /// Facts that brokers do not report.
     pub uncovered: Vec<String>,
+}
+
+/// Bytes a second in both directions together, for the average traffic of the last hour and without compression.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Bandwidth {
+    /// With a node in each region.
+    pub with_relay: u64,
+    /// With nodes in only one of them.
+    pub without_relay: u64,
 }
 
 /// A broker with a master.

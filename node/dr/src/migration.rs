@@ -5,6 +5,7 @@
 
 mod account;
 pub mod assess;
+mod bandwidth;
 mod clients;
 mod copies;
 pub mod finish;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use causeway_api::link::{LinkFigures, LinkView};
 use causeway_api::status::ConditionView;
-use causeway_core::ids::Timestamp;
+use causeway_core::ids::{NodeId, Timestamp};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::run_state::{Condition, RunState};
@@ -12,6 +12,7 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
+use causeway_runtime::status::node::NodeReport;
 use causeway_runtime::status::survey::{StreamSurvey, severity, survey};
 
 use crate::context::Context;
@@ -39,7 +40,9 @@ pub fn shown_with(context: &Context, view: &State, link: &Link, streams: &[Strea
     let worst = worst(link, streams);
     let (slow, retry_at) = worst.map_or((false, None), |worst| (worst.is_slow(), worst.retry_at()));
     let condition = ConditionView { slow, retry_at, ..condition.into() };
-    let shown = LinkView::new(link, condition, figures(context, link, streams, clock::now()));
+    let mut figures = figures(context, link, streams, clock::now());
+    figures.cross_region_bytes_per_second = cross_region(view, link, &context.nodes.all());
+    let shown = LinkView::new(link, condition, figures);
     let differences = context.links.drift(link.id).map(|drift| drift.len());
     let rate_limit_now = shown.rate_limit.is_some().then(|| link.rate_limit().at(clock::now()));
     LinkView {
@@ -50,6 +53,20 @@ pub fn shown_with(context: &Context, view: &State, link: &Link, streams: &[Strea
         comparing: is_comparing(link, streams),
         ..shown
     }
+}
+
+fn cross_region(view: &State, link: &Link, reports: &BTreeMap<NodeId, NodeReport>) -> Option<BTreeMap<String, u64>> {
+    let regions = link.ends().map(|at| view.instances.get(at).map(|instance| &instance.spec.region));
+    let mut sums = BTreeMap::<String, u64>::new();
+    for node in view.nodes.keys() {
+        let rates = reports.get(node)?.cross_region.as_ref()?.iter();
+        for (purpose, rate) in rates.filter(|(region, _)| regions.contains(&Some(region))).flat_map(|(_, rates)| rates)
+        {
+            let sum = sums.entry(purpose.clone()).or_default();
+            *sum = sum.saturating_add(*rate);
+        }
+    }
+    Some(sums).filter(|sums| !sums.is_empty())
 }
 
 /// The worst state of the streams that should run. A failed search for topics is added to the reason.

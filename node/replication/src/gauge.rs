@@ -5,8 +5,8 @@ mod answers;
 mod changes;
 mod ends;
 mod rests;
+mod row;
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -102,7 +102,7 @@ pub struct PartitionGauge {
     retry_at: AtomicI64,
     answers: SourceAnswers,
     condition: Mutex<Condition>,
-    row: Mutex<Range<i64>>,
+    row: Mutex<row::Row>,
     verified: Mutex<Verified>,
 }
 
@@ -282,25 +282,6 @@ impl PartitionGauge {
     pub fn set_retry_in(&self, wait: Duration, now: Timestamp) {
         let wait = i64::try_from(wait.as_millis()).unwrap_or(i64::MAX);
         self.retry_at.store(now.0.saturating_add(wait), Ordering::Relaxed);
-    }
-
-    /// Records that copies were stored in this range of target offsets.
-    pub fn stored(&self, copies: Range<i64>) {
-        let mut row = self.row.lock().unwrap_or_else(PoisonError::into_inner);
-        let start = if copies.start == row.end { row.start } else { copies.start };
-        *row = start..copies.end;
-    }
-
-    /// Latest range of the target queue that contains only copies of this partition, each once, acknowledged to the
-    /// current run.
-    #[must_use]
-    pub fn row(&self) -> Range<i64> {
-        self.row.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Discards the range, because the content of the target queue is not known any more.
-    pub fn end_row(&self) {
-        *self.row.lock().unwrap_or_else(PoisonError::into_inner) = 0..0;
     }
 
     /// Results of verifying its copies.

@@ -20,6 +20,7 @@ mod condition;
 pub mod conformance;
 #[cfg(test)]
 mod crash_tests;
+pub mod dormant;
 pub mod exit;
 #[cfg(test)]
 mod exit_tests;

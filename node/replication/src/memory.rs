@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use causeway_core::error_code::ErrorCode;
+use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, InstanceIdentity, StreamId};
+use causeway_core::provenance::{PROPERTY, ProvenanceWriter, StreamKey};
 use causeway_rocketmq::wire::record::{Record, body_crc};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -31,6 +33,16 @@ pub struct Message {
     pub sys_flag: i32,
     pub born_timestamp: i64,
     pub reconsume_times: i32,
+}
+
+/// A copy of a message of the topic `orders` at an instance.
+pub fn copy_of(instance: InstanceIdentity, offset: i64) -> Message {
+    let key = StreamKey { cluster: ClusterId(1), stream: StreamId(2), generation: Generation(0) };
+    let mut properties = format!("{PROPERTY}\x01").into_bytes();
+    let stamp = ProvenanceWriter::new(key, Epoch(1), instance, "b", "orders", 0, Incarnation(0));
+    stamp.write(&mut properties, &[], offset..=offset, 1);
+    properties.push(2);
+    Message { properties: properties.into(), ..message(0) }
 }
 
 /// A message with a number.

@@ -44,6 +44,10 @@ pub struct TargetQueue {
 }
 
 impl Queue for SourceQueue {
+    async fn maximum(&self) -> Result<i64, RequestError> {
+        Ok(self.client.maximum_offset(&self.queue).await?)
+    }
+
     async fn read(&self, offset: i64, maximum_messages: u32, wait: Duration) -> Result<Read, RequestError> {
         let request = PullRequest { offset, maximum_messages, wait };
         match &self.selection {

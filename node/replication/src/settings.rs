@@ -67,6 +67,8 @@ pub struct ReplicateSettings {
     /// Duration for which the target is watched for late copies of a dead owner: after each start except the first, and
     /// after an unknown outcome. Everything that others store there is scanned.
     pub watch: Duration,
+    /// Number of partitions in the cluster from which those with nothing to copy back are dormant.
+    pub dormant_from_queues: usize,
     /// Number of messages that are searched backwards for the last copy, after the target lost acknowledged copies.
     pub search_back_messages: u32,
     /// Number of messages that are searched for copies at the first start of a partition.
@@ -105,6 +107,7 @@ impl Default for ReplicateSettings {
             settle_poll: Duration::from_millis(100),
             takeover: Takeover::default(),
             watch: Duration::from_secs(120),
+            dormant_from_queues: 1_000,
             search_back_messages: 100_000,
             first_search_messages: 10_000,
             retry_first: Duration::from_millis(100),

@@ -73,6 +73,9 @@ pub(crate) mod undelivered;
 /// Interval at which [`Client::close`] checks for sends in flight.
 const CLOSE_STEP: Duration = Duration::from_millis(5);
 
+/// Half of what a connection admits (`session::turns`).
+const CONCURRENCY: usize = 256;
+
 /// Talks to one RocketMQ cluster. Cheap to clone. Needs a tokio runtime with I/O and time.
 ///
 /// The tasks that read connections run on the runtime of the request that opened them. With several runtime threads,
@@ -157,6 +160,12 @@ impl Client {
     #[must_use]
     pub fn urgent(self) -> Self {
         Self { is_urgent: true, ..self }
+    }
+
+    /// Number of small requests that a caller with many should have in flight. A far broker then takes few round trips.
+    #[must_use]
+    pub fn concurrency(&self) -> usize {
+        if self.is_hosted() { hosted::CONCURRENCY } else { CONCURRENCY }
     }
 
     /// Client that reaches the brokers directly when this one goes through a proxy. Needed for system topics, which
@@ -288,6 +297,9 @@ impl Client {
     ) -> Result<Frame, Error> {
         if tables::is_table(request.code) {
             return Box::pin(self.exchange_table(session, address, request, timeout)).await;
+        }
+        if self.is_repeated(&request) {
+            return Box::pin(self.exchange_repeated(session, address, request, timeout)).await;
         }
         if releases::depends_on_release(request.code) {
             return Box::pin(self.exchange_by_release(session, address, request, timeout)).await;

@@ -5,12 +5,12 @@
 //! shares it with all others that arrived in the meantime. So any number of concurrent callers wait for two requests at
 //! most.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// With more callers than this, the server gets a pause between two requests, in which further callers gather.
@@ -77,6 +77,40 @@ impl<T: Clone> SharedRequest<T> {
     }
 }
 
+/// Shares equal requests that are made at almost the same time. Nobody waits for one that is in flight.
+pub(crate) struct Gathered<K, T>(std::sync::Mutex<BTreeMap<K, Weak<OnceCell<T>>>>);
+
+impl<K, T> Default for Gathered<K, T> {
+    fn default() -> Self {
+        Self(std::sync::Mutex::default())
+    }
+}
+
+impl<K: Ord, T: Clone> Gathered<K, T> {
+    /// Returns the result of a request that starts after this call, and at most `gathering` later.
+    pub(crate) async fn get<F: Future<Output = T>>(
+        &self,
+        key: K,
+        gathering: Duration,
+        request: impl FnOnce() -> F,
+    ) -> T {
+        let open = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let answer = {
+            let mut open = open();
+            open.retain(|_, answer| answer.strong_count() > 0);
+            let answer = open.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+            open.insert(key, Arc::downgrade(&answer));
+            answer
+        };
+        let ask = || async {
+            sleep(gathering).await;
+            open().retain(|_, other| other.as_ptr() != Arc::as_ptr(&answer));
+            request().await
+        };
+        answer.get_or_init(ask).await.clone()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -119,6 +153,23 @@ mod tests {
         assert_eq!(began.elapsed(), TIME * 2);
         asked(&look, &requests).await;
         assert_eq!(requests.load(Ordering::SeqCst), 3, "a later asker asks again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn equal_requests_are_gathered_until_one_has_started() {
+        let (gathered, began) = (Gathered::default(), Instant::now());
+        let ask = async |key: char, after: u64| {
+            sleep(Duration::from_millis(after)).await;
+            let request = async {
+                let started = began.elapsed().as_millis();
+                sleep(TIME).await;
+                started
+            };
+            gathered.get(key, Duration::from_millis(20), || request).await
+        };
+        assert_eq!(tokio::join!(ask('a', 0), ask('a', 15), ask('b', 15), ask('a', 25)), (20, 20, 35, 45));
+        let (given_up, started) = tokio::join!(timeout(TIME / 2, ask('a', 0)), ask('a', 5));
+        assert!(given_up.is_err() && started < began.elapsed().as_millis());
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Tables that a server returns only as a whole: its topics, groups and offsets. Does no I/O.
+//! Tables that a server returns only as a whole: its topics, groups, offsets and settings. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::shared_request::SharedRequest;
+use crate::shared_request::{Gathered, SharedRequest};
 use crate::wire::frame::Frame;
 
 /// Beyond this number, all are forgotten. Brokers in containers keep getting other addresses.
@@ -47,6 +47,8 @@ pub trait Nearby: fmt::Debug + Send + Sync {
 /// Shared by the clients of an instance on one node.
 pub struct Tables {
     pub(crate) nearby: Box<dyn Nearby>,
+    /// Small requests that each link repeats, by address, code and fields.
+    pub(crate) repeated: Gathered<(String, i32, String), Result<Frame, Error>>,
     readings: Mutex<BTreeMap<Table, Arc<Reading>>>,
 }
 
@@ -68,7 +70,7 @@ pub(crate) struct Last {
 
 impl Tables {
     pub fn new(nearby: Box<dyn Nearby>) -> Self {
-        Self { nearby, readings: Mutex::default() }
+        Self { nearby, repeated: Gathered::default(), readings: Mutex::default() }
     }
 
     pub(crate) fn reading(&self, table: &Table) -> Arc<Reading> {

@@ -11,10 +11,12 @@
 pub mod budgets;
 pub mod credentials;
 pub mod delivered_log;
+pub mod digests;
 pub mod grpc;
 mod hosted;
 pub mod known_brokers;
 pub mod limiters;
+mod looks;
 pub mod masters;
 pub mod nearby;
 mod network;
@@ -42,7 +44,7 @@ use crate::connections::credentials::CredentialKeeper;
 use crate::connections::delivered_log::GivenMessages;
 use crate::connections::known_brokers::{BrokerTrust, CommittedBrokers, VerifiedLists};
 use crate::connections::limiters::Limiters;
-use crate::connections::nearby::Watchers;
+use crate::connections::nearby::NearbyNodes;
 use crate::connections::refusals::RefusalBook;
 use crate::connections::settings::ConnectionSettings;
 use crate::secrets;
@@ -158,7 +160,7 @@ pub struct ClientPool {
     /// Connections that networks refused.
     refusals: RefusalBook,
     pub(crate) verified: VerifiedLists,
-    watchers: Arc<OnceLock<Weak<dyn Watchers>>>,
+    nearby_nodes: Arc<OnceLock<Weak<dyn NearbyNodes>>>,
 }
 
 struct Cached {
@@ -214,7 +216,7 @@ impl ClientPool {
         let credentials = CredentialKeeper::new(view.clone(), Arc::clone(&secrets));
         let (clients, given) = (Mutex::default(), GivenMessages::default());
         let (limiters, refusals, verified) = (Limiters::default(), RefusalBook::default(), VerifiedLists::default());
-        let (budgets, watchers) = (Budgets::default(), Arc::default());
+        let (budgets, nearby_nodes) = (Budgets::default(), Arc::default());
         Self {
             view,
             secrets,
@@ -227,8 +229,12 @@ impl ClientPool {
             budgets,
             refusals,
             verified,
-            watchers,
+            nearby_nodes,
         }
+    }
+
+    pub(crate) fn view(&self) -> Arc<State> {
+        Arc::clone(&self.view.borrow())
     }
 
     /// Settings of a registered instance.
@@ -246,7 +252,7 @@ impl ClientPool {
     }
 
     fn client_for(&self, way: InstanceRoute<'_>, purpose: Purpose, thread: Option<ThreadId>) -> Result<Client, Error> {
-        let (view, name) = (Arc::clone(&self.view.borrow()), way.instance);
+        let (view, name) = (self.view(), way.instance);
         let (Some(instance), Some(version)) = (view.instances.get(name), view.connection_version(way)) else {
             return Err(Error::NoSuchInstance(name.clone()));
         };

@@ -15,12 +15,14 @@
 //! Modules: [`Relays`] (how an owner reaches relaying nodes), `source` (a source read through them), `following` (one
 //! of its streams), `selection` (chooses a relay or direct reads); `serve` and `follow` (the relaying side); `wire`
 //! (messages between both sides), `compression`; [`choice`] (ranks nodes as relays), [`members`] (the cluster's nodes
-//! as relays); `tables` (offsets, topics and groups of brokers, as differences).
+//! as relays); `tables` (offsets, topics and groups of brokers, as differences), `looks` (queues of dormant
+//! partitions).
 
 pub mod choice;
 pub(crate) mod compression;
 mod follow;
 mod following;
+mod looks;
 pub mod members;
 #[cfg(test)]
 pub(crate) mod pipeline_tests;

@@ -21,6 +21,7 @@ pub mod controller;
 pub mod cooldown;
 pub mod dead_letter_topic;
 pub mod discovery;
+mod dormancy;
 pub mod exits;
 pub mod group_progress;
 pub mod grpc_topic;

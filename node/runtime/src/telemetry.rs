@@ -9,6 +9,7 @@
 
 pub mod changes;
 pub mod collector;
+pub mod cross_region;
 pub mod exposition;
 mod incidents;
 pub mod members;

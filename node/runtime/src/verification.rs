@@ -5,7 +5,6 @@
 //! [`VerificationCursor`] stores the position in each partition, and reports a difference only after a second check
 //! confirms it. [`pair`] prepares a comparison, also for those that operators request.
 
-mod digests;
 pub mod pair;
 
 use std::collections::BTreeMap;

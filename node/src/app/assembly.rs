@@ -128,6 +128,8 @@ impl Assembly {
             lease.supersede();
         }
         let security = begun.security(&config)?;
+        let region = config.node.region.clone();
+        let instances = Arc::new(ClientPool::new(cluster.watch(), Arc::clone(&secrets), config.connection, region));
         let reporter = Reporter {
             group: cluster.clone(),
             lease: lease.clone(),
@@ -135,6 +137,9 @@ impl Assembly {
             tls: security.as_ref().and_then(certificates),
             changes: Arc::new(Changes::new(config.node.id)),
             tasks: tasks.clone(),
+            region: config.node.region.clone(),
+            instances: Arc::clone(&instances),
+            meter: Arc::default(),
         };
         let nodes = Arc::new(NodeBoard::new(config.node.id, {
             let reporter = reporter.clone();
@@ -145,8 +150,6 @@ impl Assembly {
         if alone {
             first_start::introduce(&cluster, &config, Some(first_start::PROPOSAL_TIMEOUT)).await?;
         }
-        let region = config.node.region.clone();
-        let instances = Arc::new(ClientPool::new(cluster.watch(), Arc::clone(&secrets), config.connection, region));
         let rates = Arc::new(RateHistory::without_points());
         let everywhere = Everywhere { board: Arc::new(board.overview()), rates: Arc::new(RateHistory::new()), nodes };
         let links = Arc::new(LinkBoard::default());
@@ -413,7 +416,7 @@ fn relaying(
         let _first = cluster.serve_streams(server);
     }
     let members = Arc::new(Members::new(cluster.clone()));
-    instances.watch_through(Arc::<Members>::downgrade(&members));
+    instances.read_through(Arc::<Members>::downgrade(&members));
     Relaying { relays: members, windows: Arc::new(ReadAheadBudget::new(settings.node_window_bytes)), settings, figures }
 }
 

@@ -10,11 +10,14 @@ use causeway_cluster::{Group, REMOVED_MESSAGE, RaftStatus};
 use causeway_core::clock::timestamp;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::NodeId;
+use causeway_core::name::Name;
 use causeway_replication::lease::Lease;
+use causeway_runtime::connections::ClientPool;
 use causeway_runtime::relay;
 use causeway_runtime::status::node::{LeaderKnowledge, NodeReport};
 use causeway_runtime::tasks::Tasks;
 use causeway_runtime::telemetry::changes::Changes;
+use causeway_runtime::telemetry::cross_region::{Crossed, Meter, crossed};
 use tokio::time::MissedTickBehavior;
 
 /// Interval between checks for changes.
@@ -30,6 +33,9 @@ pub(super) struct Reporter {
     pub(super) tls: Option<Arc<Tls>>,
     pub(super) changes: Arc<Changes>,
     pub(super) tasks: Tasks,
+    pub(super) region: Name,
+    pub(super) instances: Arc<ClientPool>,
+    pub(super) meter: Arc<Meter>,
 }
 
 impl Reporter {
@@ -56,7 +62,17 @@ impl Reporter {
         };
         let unreached =
             self.connected().into_iter().filter(|(_, is_connected)| !is_connected).map(|(node, _)| node).collect();
-        NodeReport { figures, unreached, known: self.known(&status), ..NodeReport::default() }
+        NodeReport {
+            figures,
+            unreached,
+            known: self.known(&status),
+            cross_region: self.meter.rates(),
+            ..NodeReport::default()
+        }
+    }
+
+    pub(super) fn crossed(&self) -> Vec<Crossed> {
+        crossed(&self.group.view(), &self.region, &self.instances.budgets.requests(), self.group.traffic())
     }
 
     /// Liveness and lag of all nodes. Only a leader knows them; empty on other nodes.
@@ -91,6 +107,7 @@ impl Reporter {
             let members = self.group.status().members.iter().map(|member| (member.node, member.is_voter())).collect();
             let dropped = self.group.peers().into_iter().map(|(node, peer)| (node, peer.buffered.dropped));
             self.changes.look(self.group.view(), members, dropped);
+            self.meter.sample(self.crossed());
             if self.lease.is_superseded() {
                 self.group.note_superseded();
             }

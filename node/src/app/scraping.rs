@@ -72,6 +72,7 @@ impl Scraper {
             now: clock::now(),
         };
         telemetry::collect(page, &sources, options);
+        telemetry::cross_region::collect(page, &reporter.crossed());
         let (everywhere, links, monitor, now) = (&*self.everywhere, &*self.links, &*self.monitor, sources.now);
         metrics::collect(page, &metrics::Sources { view: &view, node: &figures, everywhere, links, monitor, now });
         page.count(&telemetry::names::BACKUP_TIMESTAMP, &[], self.nodes.backup_at.load(Ordering::Relaxed));

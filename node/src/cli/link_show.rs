@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use causeway_api::StreamView;
 use causeway_api::link::LinkView;
-use causeway_core::format::{counted, or_unknown, seconds, seconds_or_unknown, time};
+use causeway_core::format::{bytes, counted, or_unknown, seconds, seconds_or_unknown, time};
 use causeway_core::link::{Direction, Pattern};
 use causeway_core::run_state::RunState;
 use causeway_core::settings_sync::SettingsSync;
@@ -14,7 +14,7 @@ use causeway_runtime::status::survey::severity;
 use super::link::{path, streams};
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::language::own;
+use crate::cli::language::{own, own_around};
 use crate::cli::parse::start_text;
 use crate::cli::stream_text::{shown, word};
 use crate::cli::table::{Cell, Column, Table};
@@ -99,6 +99,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     if streams.len() > 1 {
         rows.push(("streams", by_state(streams)));
     }
+    rows.extend(figures.cross_region_bytes_per_second.as_ref().map(|rates| ("bandwidth", bandwidth(rates))));
     if link.undecided {
         let other = if link.primary == link.source { &link.target } else { &link.source };
         let decide = format!("causeway link divergence {}", link.name);
@@ -163,6 +164,17 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
         rows.push(("about", link.about.description.clone()));
     }
     rows
+}
+
+/// The sum, and the purposes from the largest on.
+fn bandwidth(rates: &BTreeMap<String, u64>) -> String {
+    let mut parts = Vec::from_iter(rates.iter().filter(|(_, rate)| **rate > 0));
+    parts.sort_by_key(|(_, rate)| Reverse(**rate));
+    let parts = Vec::from_iter(parts.into_iter().map(|(purpose, rate)| format!("{purpose} {}/s", bytes(*rate))));
+    let all = bytes(rates.values().copied().fold(0, u64::saturating_add));
+    own_around([&all, &parts.join(", ")], |[all, parts]| {
+        format!("{all}/s between regions in the last minute, for all links ({parts})")
+    })
 }
 
 /// Number of streams in each state, the worst first.

@@ -229,6 +229,7 @@ mod tests {
                     "_messages",
                     "_connections",
                     "_streams",
+                    "_queues",
                     "_count",
                     "_percent",
                     "_per_second",

@@ -17,6 +17,7 @@ pub(super) fn resolve(values: &mut Values<'_>) -> ReplicateSettings {
         settle_poll: values.milliseconds("replication.settle_poll_ms"),
         takeover: if values.text("replication.takeover") == "strict" { Takeover::Strict } else { Takeover::Usual },
         watch: values.milliseconds("replication.watch_ms"),
+        dormant_from_queues: values.size("replication.dormant_from_queues"),
         search_back_messages: values.small("replication.search_back_messages"),
         first_search_messages: values.small("replication.first_search_messages"),
         retry_first: values.milliseconds("replication.retry_first_ms"),

@@ -40,14 +40,23 @@ pub(crate) enum Feature {
     LargeTables,
     /// No node is in the region of an instance.
     FarNodes,
+    /// Partitions that read a standby are dormant, as in a large cluster.
+    Dormant,
 }
 
 /// The instance that can be hosted.
 const HOSTED: usize = 1;
 
 /// Features of the seeds with a remainder by twelve. They draw no random number, so other seeds keep their histories.
-const BY_SEED: [(Feature, u64); 4] =
-    [(Feature::LargeTables, 2), (Feature::LargeTables, 5), (Feature::FarNodes, 5), (Feature::Hosted, 11)];
+const BY_SEED: [(Feature, u64); 7] = [
+    (Feature::LargeTables, 2),
+    (Feature::LargeTables, 5),
+    (Feature::FarNodes, 5),
+    (Feature::Dormant, 5),
+    (Feature::Dormant, 8),
+    (Feature::Dormant, 9),
+    (Feature::Hosted, 11),
+];
 
 /// Features that a link with a hosted instance refuses.
 const NEED_AN_ADMINISTRATOR: [Feature; 2] = [Feature::Delayed, Feature::Rule];

@@ -44,7 +44,7 @@ pub(crate) fn run<F: Future>(setup: Setup, folder: &Path, main: impl FnOnce(Box<
 impl Real {
     fn start_node(&mut self, node: usize, enrolment: Enrolment, routed: usize) {
         let (folder, addresses) = (self.folder.join(NODES[node]), self.node_addresses(node));
-        let configuration = configuration(node, &folder.join("data"), &addresses, routed);
+        let configuration = configuration(&self.setup, node, &folder.join("data"), &addresses, routed);
         let mut product = Product::new(&folder, &configuration, &addresses.api, &[]);
         let enrol = |arguments: &[&str], token: &str| {
             let mut command = product.command();

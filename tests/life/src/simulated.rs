@@ -136,7 +136,13 @@ impl World for Simulated {
             let order = |order| self.orders.borrow_mut().push((node, order));
             match change {
                 NodeChange::Start(enrolment) => {
-                    let text = configuration(node, &self.folder.join(NODES[node]), &self.node_addresses(node), routed);
+                    let text = configuration(
+                        &self.setup,
+                        node,
+                        &self.folder.join(NODES[node]),
+                        &self.node_addresses(node),
+                        routed,
+                    );
                     let config = config::parse(&text, NODES[node], []).unwrap().config;
                     let ((started, token), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
                     order(Order::Start(run_node(config, enrolment, started, stopped).boxed_local()));

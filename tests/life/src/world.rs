@@ -5,6 +5,7 @@ use std::path::Path;
 use futures::future::LocalBoxFuture;
 
 use crate::act::{INSTANCES, NODES};
+use crate::history::{Feature, Setup};
 
 /// Access key and secret with which applications and checkers sign.
 pub(crate) const ADMIN: (&str, &str) = ("causeway-admin", "admin-secret-key");
@@ -80,12 +81,21 @@ pub(crate) trait World {
     fn change_node(&mut self, node: usize, change: NodeChange, routed: usize) -> LocalBoxFuture<'_, Option<String>>;
 }
 
-/// The configuration file of a node. Each is in the region of one instance, and has the default settings.
-pub(crate) fn configuration(node: usize, data: &Path, addresses: &NodeAddresses, routed: usize) -> String {
+/// The configuration file of a node. Each is in the region of one instance, and has the default settings unless
+/// a feature needs others.
+pub(crate) fn configuration(
+    setup: &Setup,
+    node: usize,
+    data: &Path,
+    addresses: &NodeAddresses,
+    routed: usize,
+) -> String {
     let (NodeAddresses { api, peer, routes }, name, region) = (addresses, NODES[node], INSTANCES[node]);
+    let dormant =
+        if setup.has(Feature::Dormant) { "[replication]\ndormant_from_queues = 1\nwatch_ms = 10000\n" } else { "" };
     format!(
         "version = 1\n[node]\nname = {name:?}\nregion = {region:?}\ndata_directory = {data:?}\n[http]\nlisten = {api:?}\n\
-         [cluster]\nlisten = {peer:?}\n[name_server]\nlisten = {routes:?}\ninstance = {:?}\n",
+         [cluster]\nlisten = {peer:?}\n[name_server]\nlisten = {routes:?}\ninstance = {:?}\n{dormant}",
         INSTANCES[routed]
     )
 }

@@ -17,12 +17,12 @@ fn with_history(history: &str, command: &str) -> Result<String, String> {
     life(command.split(' ').chain(file.path().to_str()))
 }
 
-fn with_files(command: &str, folder: &str) -> Result<String, String> {
+fn with_files(command: &str, folder: &str, step: usize) -> Result<String, String> {
     let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let mut files = Vec::from_iter(folder.map(|file| file.unwrap().path().display().to_string()));
     assert!(!files.is_empty());
     files.sort();
-    life(command.split(' ').chain(files.iter().map(String::as_str)))
+    life(command.split(' ').chain(files.iter().step_by(step).map(String::as_str)))
 }
 
 #[track_caller]
@@ -35,14 +35,15 @@ fn random_histories_pass() {
     println!("{}", passed(life("search --seeds 6 --seconds 60".split(' '))));
 }
 
+/// Without optimisation, all of them take 25 minutes. The soak in docs/contributing.md checks all.
 #[test]
-fn the_histories_of_mended_faults_pass() {
-    passed(with_files("check", "histories"));
+fn a_third_of_the_histories_of_mended_faults_pass() {
+    passed(with_files("check", "histories", 3));
 }
 
 #[test]
 fn histories_of_the_scenarios_pass() {
-    passed(with_files("search --seeds 2 --scenarios", "scenarios"));
+    passed(with_files("search --seeds 2 --scenarios", "scenarios", 1));
 }
 
 #[test]

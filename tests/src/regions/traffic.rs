@@ -34,6 +34,8 @@ pub struct Traffic {
     uncommitted: BTreeSet<(u64, u64)>,
     /// Queues that have got messages since the last wait for offsets.
     used: BTreeSet<u64>,
+    /// Only the first so many queues get messages.
+    pub busy_queues: u64,
     random: Random,
 }
 
@@ -59,7 +61,8 @@ impl Traffic {
         let (mut broker, body) = (connect(broker), json!({ "groupConfigList": Vec::from_iter(groups) }));
         call(&mut broker, request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, &json!({}), Some(body)).unwrap();
         let (ends, (uncommitted, used)) = (vec![0; (topics * QUEUES) as usize], Default::default());
-        let mut traffic = Self { broker, ends, uncommitted, used, random: Random(0x9e37_79b9_7f4a_7c15) };
+        let random = Random(0x9e37_79b9_7f4a_7c15);
+        let mut traffic = Self { broker, ends, uncommitted, used, busy_queues: topics * QUEUES, random };
         (0..topics * QUEUES).for_each(|queue| traffic.send(queue, Content::Noise));
         traffic.commit(|_| true);
         traffic
@@ -76,7 +79,7 @@ impl Traffic {
         for step in 0..seconds * 10 {
             let messages = (step + 1) * rate / 10 - step * rate / 10;
             for _ in 0..messages {
-                let queue = self.random.below(self.ends.len() as u64);
+                let queue = self.random.below(self.busy_queues);
                 self.send(queue, content);
                 sleep(STEP / 2 / messages as u32);
             }

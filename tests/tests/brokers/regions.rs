@@ -1,10 +1,11 @@
 //! Counts the bytes that cross between two regions.
 
-use std::thread::sleep;
-use std::time::Duration;
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
 
+use causeway_tests::estate::QUEUES;
 use causeway_tests::measure::bodies::Content;
-use causeway_tests::regions::traffic::Traffic;
+use causeway_tests::regions::traffic::{BODY, Traffic};
 use causeway_tests::regions::{ONE_NODE, PRIMARY, Regions, STANDBY, THREE_NODES};
 use causeway_tests::scenario::node::NodeSettings;
 
@@ -21,7 +22,7 @@ struct Estate {
 
 impl Estate {
     fn start(nodes: &[&'static str], links: u64) -> Self {
-        let regions = Regions::start(nodes, &NodeSettings::default());
+        let regions = Regions::start(nodes, &NodeSettings::default().key("replication.watch_ms", 10_000));
         regions.wire.set_one_way(Duration::from_millis(30));
         let brokers = [&regions.primary, &regions.standby].map(|cluster| cluster.brokers[0].address());
         let traffic = Traffic::create(&brokers[0], TOPICS);
@@ -41,58 +42,106 @@ impl Estate {
         self.traffic.wait_synced(&self.brokers[1]);
     }
 
-    /// Fails if more kilobytes cross in an idle second.
+    /// Fails if more kilobytes cross in a second of an idle minute, or if `link show` tells much less or more.
     #[track_caller]
-    fn expect_idle(&self, seconds: u64, most: f64) {
+    fn expect_idle(&self, most: f64) {
         sleep(Duration::from_secs(10));
-        let crossed = self.regions.count(|| sleep(Duration::from_secs(seconds)));
-        println!("{crossed:.0?}");
+        let crossed = self.regions.count(|| sleep(Duration::from_secs(60)));
+        let link = self.regions.members.any().get("/v1/links/dr0");
+        let rates = link["figures"]["cross_region_bytes_per_second"].as_object().unwrap();
+        let shown: f64 = rates.values().map(|rate| rate.as_f64().unwrap()).sum();
+        println!("{} links: {crossed:.0?}, {rates:?}", self.links);
         assert!((1.0..most).contains(&(crossed.all / 1_000.0)), "{crossed:.0?}");
+        assert!((0.6..1.3).contains(&(shown / crossed.all)), "{rates:?}, {crossed:.0?}");
     }
 
     fn switch_over(&mut self) {
-        for link in 0..self.links {
-            self.regions.command(&format!("link switchover dr{link} --to {STANDBY} --route-seconds 0"));
+        let (regions, links) = (&self.regions, Vec::from_iter((0..self.links).map(|link| format!("dr{link}"))));
+        // A node makes four plans at a time.
+        for links in links.chunks(4) {
+            thread::scope(|scope| {
+                for link in links {
+                    scope.spawn(move || {
+                        regions.command(&format!("link switchover {link} --to {STANDBY} --route-seconds 0"))
+                    });
+                }
+            });
         }
+        links.iter().for_each(|link| regions.wait_both_ways(link, TOPICS / self.links));
         self.brokers.reverse();
         self.traffic.move_to(&self.brokers[0]);
+    }
+
+    /// Counts an idle minute before and after a switchover.
+    fn rehearse(nodes: &[&'static str], links: u64, most: f64) -> Self {
+        let mut estate = Self::start(nodes, links);
+        estate.expect_idle(most);
+        estate.switch_over();
+        estate.copy(3);
+        estate.expect_idle(most);
+        estate
+    }
+
+    /// Sends to some queues of the standby, and waits for the copies at the primary.
+    fn send_late(&mut self) {
+        self.traffic.busy_queues = TOPICS * QUEUES;
+        self.traffic.move_to(&self.brokers[1]);
+        self.traffic.run(Content::Noise, 20, 1);
+        self.traffic.wait_copied(&self.brokers[0]);
+    }
+
+    /// Sum of a metric of the first node's streams from an instance.
+    fn of_streams(&self, metric: &str, source: &str) -> f64 {
+        let page = self.regions.members.any().get("/metrics");
+        let (name, label) = (format!("causeway_stream_{metric}_total{{"), format!("source=\"{source}\""));
+        let series = page.as_str().unwrap().lines().filter(|line| line.starts_with(&name) && line.contains(&label));
+        series.map(|line| line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()).sum()
     }
 }
 
 #[test]
 fn a_node_beside_the_primary_keeps_an_idle_line_free_and_is_not_needed() {
-    let mut estate = Estate::start(THREE_NODES, 1);
-    estate.copy(3);
-    estate.expect_idle(30, 40.0);
-    let relayed = estate.regions.members.node(2).metric("causeway_relay_served_streams", &[]);
-    assert_eq!(relayed, Some(640.0));
+    let mut estate = Estate::rehearse(THREE_NODES, 1, 40.0);
+    let beside = estate.regions.members.node(2);
+    let relayed = ["received", "served"].map(|kind| beside.metric(&format!("causeway_relay_{kind}_streams"), &[]));
+    assert_eq!(relayed, [Some(640.0), Some(0.0)], "the queues of the standby are dormant");
     estate.regions.members.kill9(2);
     estate.copy(6);
+    estate.send_late();
 }
 
 #[test]
-fn ten_links_without_a_node_nearby_share_their_tables() {
-    let mut estate = Estate::start(ONE_NODE, 10);
-    estate.copy(6);
+fn ten_links_with_a_node_beside_the_primary_cost_little_more_than_one() {
+    Estate::rehearse(THREE_NODES, 10, 60.0);
+}
+
+#[test]
+fn without_a_node_nearby_copies_do_not_cross_again_and_a_late_message_does() {
+    let mut estate = Estate::rehearse(ONE_NODE, 1, 60.0);
+    let read_back =
+        |estate: &Estate| ["read_bytes", "looped_messages"].map(|metric| estate.of_streams(metric, PRIMARY));
+    let [bytes, looped] = read_back(&estate);
+    estate.traffic.busy_queues = 2;
+    estate.traffic.run(Content::Noise, 100, 8);
+    estate.copy(0);
+    let began = Instant::now();
+    while read_back(&estate)[1] < looped + 800.0 {
+        assert!(began.elapsed() < Duration::from_secs(60), "the copies are not passed");
+        sleep(Duration::from_secs(1));
+    }
+    let crossed = read_back(&estate)[0] - bytes;
+    assert!(crossed < 0.2 * 800.0 * BODY as f64, "{crossed} bytes");
+    estate.send_late();
+}
+
+#[test]
+fn ten_links_without_a_node_nearby_share_their_requests() {
     // Two tables a second for each link would be 500.
-    estate.expect_idle(30, 130.0);
+    Estate::rehearse(ONE_NODE, 10, 80.0);
 }
 
 mod soak {
     use super::*;
-
-    #[test]
-    fn an_idle_minute_costs_little_before_and_after_a_switchover() {
-        for (nodes, links, most) in
-            [(ONE_NODE, 1, 70.0), (ONE_NODE, 10, 170.0), (THREE_NODES, 1, 60.0), (THREE_NODES, 10, 200.0)]
-        {
-            let mut estate = Estate::start(nodes, links);
-            estate.expect_idle(60, most);
-            estate.switch_over();
-            estate.copy(6);
-            estate.expect_idle(60, most);
-        }
-    }
 
     #[test]
     fn a_line_that_was_cut_for_five_minutes_brings_each_message_once() {

@@ -15,7 +15,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use crate::links::{CONCURRENCY, client_with_masters};
+use crate::links::client_with_masters;
 
 /// Timeout of a whole census.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -114,7 +114,7 @@ async fn at_broker(client: &Client, instance: &Name, broker: &str) -> Result<Cen
     let asked = futures::stream::iter(groups).map(|group| async move {
         (group, ask_group(client, broker, group, pops_by_default).await, client.proxied_consumers(group).await)
     });
-    let mut asked = asked.buffer_unordered(CONCURRENCY);
+    let mut asked = asked.buffer_unordered(client.concurrency());
     while let Some((group, connected, proxied)) = asked.next().await {
         match connected {
             Ok(connected) if group == GROUP_OF_PROXIES => {

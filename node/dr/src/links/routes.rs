@@ -12,9 +12,6 @@ use tokio::time::{Instant, timeout};
 use crate::links::liveness::{REQUEST_TIMEOUT, silence};
 use crate::text::named;
 
-/// Number of routes that are read from a name server concurrently.
-const CONCURRENCY: usize = 64;
-
 /// A name server that fails within this time costs a client no send.
 const AT_ONCE: Duration = Duration::from_secs(2);
 
@@ -159,7 +156,7 @@ async fn listing(client: &Client, address: &Arc<str>, topics: &[String]) -> Resu
             route => route,
         }
     });
-    let routes: Vec<Option<Route>> = asked.buffered(CONCURRENCY).try_collect().await.map_err(failed)?;
+    let routes: Vec<Option<Route>> = asked.buffered(client.concurrency()).try_collect().await.map_err(failed)?;
     Ok(Listing {
         masters: brokers.into_iter().filter_map(|info| Some((info.name, info.master?))).collect(),
         routes: routes.into_iter().flatten().map(|route| (Arc::clone(&route.topic), route)).collect(),

@@ -14,7 +14,7 @@ use causeway_rocketmq::{Client, Error, ListedAccounts};
 
 use super::progress::Progress;
 use super::survey::{Group, Reader, Survey, Topic, is_plain};
-use super::{obstacles, waves};
+use super::{bandwidth, obstacles, waves};
 use crate::context::Context;
 use crate::offsets::skips::length;
 use crate::settings::clear_text::is_exposed;
@@ -223,6 +223,7 @@ pub(super) fn report(view: &State, options: &Options, facts: &Facts, at: Timesta
         size_bytes: load.bytes,
         bytes_per_second: options.bytes_per_second,
         copy_seconds: load.seconds(options.bytes_per_second).filter(|_| facts.is_complete()),
+        cross_region_bytes_per_second: bandwidth::needed(&topics).filter(|_| facts.is_complete()),
         file: options.new.as_ref().map(|new| waves::file((&options.old, new), old, &waves)),
         waves,
         topics,

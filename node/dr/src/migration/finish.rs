@@ -27,8 +27,9 @@ use crate::links::scope::all_topics_at;
 use crate::moves::draining::is_delivery;
 use crate::observe;
 
-/// Time for streams to reach the ends of their queues, in a full check and before a deletion.
-const CATCH_UP: Duration = Duration::from_secs(10);
+/// Time for streams to reach the ends of their queues, in a full check and before a deletion. A dormant partition
+/// passes copies every 20 s.
+const CATCH_UP: Duration = Duration::from_secs(30);
 const SHORT_CATCH_UP: Duration = Duration::from_secs(2);
 
 /// Longest delay of a link's deletion.

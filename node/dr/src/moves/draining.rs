@@ -151,7 +151,7 @@ async fn expect_all_queues(client: &Client, view: &State, link: &Link, from: &Na
         };
         new.map_or(Ok(()), |queue| Err(format!("queue {queue} of topic {topic} of {from} is not copied yet")))
     });
-    checks.buffered(CONCURRENCY).try_collect().await
+    checks.buffered(client.concurrency()).try_collect().await
 }
 
 /// Starts the wait again whenever a message arrives at an instance whose topics stay open. Only the operator can stop

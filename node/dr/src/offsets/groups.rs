@@ -11,6 +11,7 @@ mod backlog;
 mod common;
 mod deleted;
 mod due;
+mod ends;
 mod expired;
 mod far;
 mod queues;
@@ -21,7 +22,6 @@ mod unstarted;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use causeway_core::link::{CopyDirection, GroupTopic, Link};
 use causeway_core::name::Name;
@@ -30,21 +30,19 @@ use causeway_core::state::State;
 use causeway_core::topic::QueueId;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::queue_of;
-use causeway_rocketmq::{Client, Error, Queue};
-use causeway_runtime::connections::ClientPool;
-use causeway_runtime::group_names::{GroupNames, is_kept};
+use causeway_rocketmq::{Client, Queue};
+use causeway_runtime::group_names::is_kept;
 
 pub(crate) use self::backlog::discount_backlogs;
 pub(super) use self::deleted::DeletedGroups;
 pub(crate) use self::deleted::lists_all_groups;
 use self::due::DueGroups;
+pub use self::ends::Ends;
 pub(crate) use self::expired::count_expired;
 use self::queues::Queues;
 use self::tables::{OffsetTables, has_topic};
-use crate::links::client_and_masters;
 use crate::offsets::pops::Pops;
 use crate::offsets::translator::{Found, OffsetTranslator};
-use crate::offsets::write::{consumers, is_consumed};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicQueue {
@@ -99,9 +97,10 @@ pub struct TargetOffsets {
 }
 
 impl TargetOffsets {
-    /// True if nothing has to be written until the group or its queues change.
+    /// True if nothing has to be written until the group or its queues change. It may stand before `wanted`, at a
+    /// message that it has yet to consume.
     pub(super) fn is_settled(&self) -> bool {
-        self.found == Some(self.wanted) && self.unconsumed.is_none_or(|next| self.wanted <= next)
+        self.found == Some(self.unconsumed.map_or(self.wanted, |next| next.min(self.wanted)))
     }
 
     /// Offset to set when an operator asks for it. `None` if the group may not have consumed the messages produced at
@@ -171,60 +170,6 @@ pub(super) struct Compared {
     source: OffsetTables,
     target: OffsetTables,
     deleted: DeletedGroups,
-}
-
-/// Clients of both instances of a copy direction.
-pub struct Ends {
-    pub source: Client,
-    pub target: Client,
-    pub source_names: GroupNames,
-    pub target_names: GroupNames,
-    /// Brokers of the source that have a master.
-    pub source_brokers: Vec<Arc<str>>,
-    /// Brokers of the target that have a master.
-    pub target_brokers: Vec<Arc<str>>,
-}
-
-impl Ends {
-    /// Connects to both instances.
-    ///
-    /// # Errors
-    /// [`RequestError`] if an instance cannot be used.
-    pub async fn connect(instances: &Arc<ClientPool>, (from, to): CopyDirection<'_>) -> Result<Self, RequestError> {
-        let (source, source_brokers) = client_and_masters(instances, from).await?;
-        let (target, target_brokers) = client_and_masters(instances, to).await?;
-        let [source_names, target_names] = [from, to].map(|name| GroupNames::of(instances.spec(name)));
-        Ok(Self { source, target, source_names, target_names, source_brokers, target_brokers })
-    }
-
-    /// True if consumers of the group are connected to the source.
-    ///
-    /// # Errors
-    /// [`Error`] if a broker does not answer.
-    pub async fn is_consumed_at_source(&self, group: &str) -> Result<bool, Error> {
-        is_consumed(&self.source, &self.source_brokers, &self.source_names.full(group)).await
-    }
-
-    /// True if the group has consumers of its own at the target. Those that follow a switched link do not count: they
-    /// are connected to both instances.
-    ///
-    /// # Errors
-    /// [`Error`] if a broker does not answer.
-    pub async fn is_used_at_standby(&self, link: &Link, group: &str) -> Result<bool, Error> {
-        if link.both_ways_since.is_none() {
-            return self.is_consumed_at_target(group).await;
-        }
-        let there = consumers(&self.target, &self.target_brokers, &self.target_names.full(group)).await?;
-        Ok(!there.is_subset(&consumers(&self.source, &self.source_brokers, &self.source_names.full(group)).await?))
-    }
-
-    /// True if consumers of the group are connected to the target.
-    ///
-    /// # Errors
-    /// [`Error`] if a broker does not answer.
-    pub async fn is_consumed_at_target(&self, group: &str) -> Result<bool, Error> {
-        is_consumed(&self.target, &self.target_brokers, &self.target_names.full(group)).await
-    }
 }
 
 /// A partition and the queue that it copies.

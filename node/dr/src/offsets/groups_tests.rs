@@ -47,6 +47,15 @@ fn a_group_does_not_go_back_over_the_copies_of_a_retired_queue() {
 }
 
 #[test]
+fn a_group_at_a_message_that_it_has_yet_to_consume_is_not_compared_again() {
+    let is_settled = |(found, unconsumed)| {
+        TargetOffsets { found: Some(found), unconsumed, ..standing(&[((5, 7), 6, Some(8))]) }.is_settled()
+    };
+    assert_eq!([(8, None), (8, Some(9)), (3, Some(3))].map(is_settled), [true; 3]);
+    assert_eq!([(3, None), (2, Some(3)), (8, Some(3)), (9, Some(9))].map(is_settled), [false; 4]);
+}
+
+#[test]
 fn a_queue_that_is_long_consumed_does_not_keep_a_group_back() {
     let of = |parts: &[_]| {
         let TargetOffsets { clear, wanted, reached, .. } = standing(parts);

@@ -17,7 +17,6 @@ use causeway_runtime::application_groups::open_at;
 use causeway_runtime::group_names::is_of_application;
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use crate::links::CONCURRENCY;
 use crate::offsets::groups::{Comparison, DeletedGroups, Ends, GroupLook, Offsets, TargetOffsets, TopicQueue, offsets};
 use crate::offsets::written::written;
 
@@ -134,7 +133,7 @@ impl Counter<'_> {
         }
         let ahead = futures::stream::iter(all.iter_mut().filter(|(_, skips)| skips.ahead > 0)).map(Ok);
         ahead
-            .try_for_each_concurrent(CONCURRENCY, |(group, skips)| async move {
+            .try_for_each_concurrent(self.ends.concurrency(), |(group, skips)| async move {
                 if self.has_moved(group).await? {
                     *skips = Skips::default();
                 }
@@ -239,7 +238,7 @@ impl Counter<'_> {
             let end = if let Some(time) = time { source.offset_at(&at.queue(), time).await? } else { i64::MAX };
             source.minimum_offset(&at.queue()).await.map(|first| ((at, time), first..end))
         });
-        let held: Result<BTreeMap<_, _>, _> = asked.buffer_unordered(4 * CONCURRENCY).try_collect().await;
+        let held: Result<BTreeMap<_, _>, _> = asked.buffer_unordered(source.concurrency()).try_collect().await;
         let held = held.map_err(|error| RequestError::at(&self.link.primary, &error))?;
         for gap in &mut gaps {
             let Some(held) = held.get(&key(gap)) else { continue };

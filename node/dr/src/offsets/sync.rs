@@ -80,7 +80,7 @@ const TURN: Duration = Duration::from_secs(5);
 /// Number of groups served between two looks at the clock.
 const BATCH: usize = 128;
 
-/// Concurrency: links, and groups and queues of each.
+/// Number of links, and of the queues of a group, that are served concurrently.
 const CONCURRENCY: usize = 16;
 
 /// State of one direction of a link, kept between comparisons.
@@ -379,7 +379,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let plan = self.plan(ends, known, &place.group, judgement).await;
             (place, Plan { why: plan.why.or(failure), ..plan })
         });
-        let plans: Vec<_> = plans.buffer_unordered(CONCURRENCY).collect().await;
+        let plans: Vec<_> = plans.buffer_unordered(ends.concurrency()).collect().await;
         let mut failures: Vec<(String, String)> = refused.into_iter().collect();
         let mut moved = BTreeMap::new();
         let mut due: BTreeMap<&str, Vec<(TargetOffsets, i64)>> = BTreeMap::new();
@@ -396,7 +396,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let obstacle = self.obstacle(ends, group).await;
             (group, due, obstacle)
         });
-        let free: Vec<_> = free.buffer_unordered(CONCURRENCY).collect().await;
+        let free: Vec<_> = free.buffer_unordered(ends.concurrency()).collect().await;
         free.iter().filter(|(.., obstacle)| obstacle.is_none()).for_each(|(group, ..)| memory.idle.forget(group));
         let (mut free, mut consumed): (Vec<_>, Vec<_>) =
             free.into_iter().partition(|(group, _, why)| why.is_none() || memory.idle.is_idle(group, End::Target));
@@ -429,7 +429,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             }
             (group, written, why)
         });
-        let writes: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
+        let writes: Vec<_> = writes.buffer_unordered(ends.concurrency()).collect().await;
         for (group, written, why) in writes {
             let written = written.into_iter().map(|(queue, offset)| {
                 let noted = Noted { offset, is_written: true };

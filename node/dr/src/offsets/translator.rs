@@ -12,7 +12,7 @@ use causeway_rocketmq::Route;
 use futures::StreamExt as _;
 
 /// Number of partitions translated concurrently.
-const CONCURRENCY: usize = 32;
+const CONCURRENCY: usize = 128;
 
 /// Stands for the first offset that the queue of copies still has. It is answered beside uncertain results.
 pub(super) const OLDEST: i64 = i64::MIN;

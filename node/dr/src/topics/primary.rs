@@ -17,10 +17,10 @@ use futures::future::{join_all, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::timeout;
 
+use crate::links::client_with_masters;
 use crate::links::hazards::Hazards;
 use crate::links::routes::{Routes, Tables};
 use crate::links::scope::topics_at;
-use crate::links::{CONCURRENCY, client_with_masters};
 use crate::topics;
 
 /// A lost primary must not hold up the other checks.
@@ -86,7 +86,7 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
         let found = tables.iter().filter_map(|(broker, table)| Some((broker, table.get(topic)?)));
         Ok((topic.clone(), unread(&client, view, stream, found).await?))
     });
-    let unread = counts.buffered(CONCURRENCY).try_collect().await.map_err(failed)?;
+    let unread = counts.buffered(client.concurrency()).try_collect().await.map_err(failed)?;
     let is_closed = |topic: &String| {
         let mut shown = routes.listings.values().filter_map(|listing| listing.routes.get(topic.as_str()));
         let is_passed_on = || {

@@ -22,6 +22,7 @@ use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, o
 use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, TargetQueue, queue_of};
+use causeway_runtime::connections::digests::DigestSource;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::group_names::is_kept;
 use causeway_runtime::losses::{Losses, wait_for_dispatch};
@@ -48,7 +49,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of streams per check, beside those with a fault. A loss in one leads to a check of all.
 const SAMPLE: usize = 2;
 
-/// Every so many checks, one also reads a topic of the primary.
+/// Every so many checks, one also reads a topic of the primary. An instance in another region is only read in these,
+/// by its links in turn, unless a loss is suspected.
 const PRIMARY_ROUND: usize = 4;
 
 /// While no queue has a fault, only every so many checks read at a hosted instance, which bills that.
@@ -116,8 +118,16 @@ impl<P: Proposer + Sync> Refilling<P> {
             streams.flat_map(|stream| view.partitions_of(stream.id)).any(|(_, partition)| partition.fault.is_some())
         };
         let is_due = |at: &Name| {
-            view.hosted(at).is_none()
-                || checks.round.is_multiple_of(if has_fault() { PRIMARY_ROUND } else { HOSTED_ROUND })
+            if view.hosted(at).is_some() {
+                return checks.round.is_multiple_of(if has_fault() { PRIMARY_ROUND } else { HOSTED_ROUND });
+            }
+            let links = view.links.values().filter(|other| other.ends().contains(&at));
+            let (before, all) = (links.clone().take_while(|other| other.id != id).count(), links.count());
+            let emptied_at = view.instances.get(at).and_then(|instance| instance.extensions.emptied_at);
+            !self.instances.is_far(at)
+                || checks.round % (PRIMARY_ROUND * all.max(1)) == PRIMARY_ROUND * before
+                || link.may_fill(at) && checks.complete.get(at).copied() != emptied_at
+                || has_fault()
         };
         let reads_primary = checks.round.is_multiple_of(PRIMARY_ROUND) && is_due(&link.primary);
         for at in Vec::from_iter(fillable(link).filter(|at| is_due(at))) {
@@ -219,7 +229,13 @@ impl<P: Proposer + Sync> Refilling<P> {
                 }
                 needs => needs?,
             };
-            let topics = &Reading { instances: &self.instances, readers, primary: &link.primary, needs };
+            let topics = &Reading {
+                instances: &self.instances,
+                readers,
+                primary: &link.primary,
+                needs: &needs,
+                needs_bodies: true,
+            };
             let results = futures::stream::iter(waiting).map(|stream| self.compare_one(stream, topics));
             results.buffer_unordered(4 * READERS).fold(Ok(()), async |all, one| all.and(one)).await
         };
@@ -246,7 +262,7 @@ impl<P: Proposer + Sync> Refilling<P> {
         let groups = BTreeSet::from_iter(needs.values().flat_map(BTreeMap::keys).cloned());
         let asked = futures::stream::iter(groups)
             .map(|group| async move { ends.is_used_at_standby(link, &group).await.unwrap_or(false).then_some(group) });
-        let moved: BTreeSet<_> = asked.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
+        let moved: BTreeSet<_> = asked.buffered(ends.concurrency()).filter_map(std::future::ready).collect().await;
         needs.values_mut().for_each(|groups| groups.retain(|group, _| !moved.contains(group)));
         Ok(needs)
     }
@@ -324,6 +340,8 @@ impl<P: Proposer + Sync> Refilling<P> {
         );
         try_join_all(brokers.iter().map(|(at, broker)| wait_for_dispatch(&self.instances, at, broker))).await?;
         let _turn = topics.readers.acquire().await;
+        let needs_bodies = pair.iter().any(|stream| stream.keeps_delayed() || !stream.spec.rules.are_only_tags());
+        let topics = &Reading { needs_bodies, ..*topics };
         Ok(Some(RecoveryCommand::Compared { streams: compare(topics, &view, link, &pair).await? }))
     }
 
@@ -371,15 +389,17 @@ struct Reading<'a> {
     instances: &'a Arc<ClientPool>,
     readers: &'a Semaphore,
     primary: &'a Name,
-    needs: Needs,
+    needs: &'a Needs,
+    needs_bodies: bool,
 }
 
 impl Topics for Reading<'_> {
-    type Queue = SourceQueue;
+    type Queue = DigestSource;
 
-    async fn open(&self, topic: &Endpoint, queue: &QueueId) -> Result<SourceQueue, RequestError> {
+    async fn open(&self, topic: &Endpoint, queue: &QueueId) -> Result<DigestSource, RequestError> {
         let client = self.instances.connect(&topic.instance, Purpose::Source(SlaveReads::Never)).await?;
-        Ok(SourceQueue::new(client, queue_of(&topic.topic, queue)))
+        let direct = SourceQueue::new(client, queue_of(&topic.topic, queue));
+        Ok(self.instances.digests((&topic.instance).into(), direct, self.needs_bodies))
     }
 
     async fn queues(&self, topic: &Endpoint) -> Result<Vec<QueueId>, RequestError> {
@@ -392,20 +412,23 @@ impl Topics for Reading<'_> {
             .collect())
     }
 
-    async fn is_removed(&self, queue: &SourceQueue) -> bool {
+    async fn is_removed(&self, DigestSource { direct: queue, .. }: &DigestSource) -> bool {
         is_removed(&TargetQueue { client: queue.client.clone(), queue: queue.queue.clone() }).await
     }
 
-    async fn clock_ahead(&self, queue: &SourceQueue) -> i64 {
+    async fn clock_ahead(&self, DigestSource { direct: queue, .. }: &DigestSource) -> i64 {
         queue.client.clock_ahead(&queue.queue.broker).await.unwrap_or(0)
     }
 
-    async fn retained_since(&self, queue: &SourceQueue) -> Result<Option<i64>, RequestError> {
+    async fn retained_since(
+        &self,
+        DigestSource { direct: queue, .. }: &DigestSource,
+    ) -> Result<Option<i64>, RequestError> {
         Ok(queue.client.retained_since(&queue.queue.broker).await?)
     }
 
     fn needed_from(&self, topic: &Endpoint, queue: &QueueId) -> Option<i64> {
-        let groups = in_queue(&self.needs, &TopicQueue { topic: topic.topic.clone(), queue: queue.clone() });
+        let groups = in_queue(self.needs, &TopicQueue { topic: topic.topic.clone(), queue: queue.clone() });
         groups.into_values().min().filter(|_| topic.instance == *self.primary)
     }
 }

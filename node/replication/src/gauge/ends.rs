@@ -22,6 +22,17 @@ impl PartitionGauge {
         }
     }
 
+    /// Records that a partition without a run had nothing to copy before `end`, as of `asked_at`. Its lag is known
+    /// until the next look is overdue.
+    pub fn set_dormant(&self, end: i64, asked_at: Timestamp, next_look: Duration) {
+        self.set_source(end, end);
+        self.set_durable(end, None);
+        self.trusts_poll.store(false, Ordering::Relaxed);
+        self.seen_empty_at.store(asked_at.0, Ordering::Relaxed);
+        self.answers.answered();
+        self.answers.ask(next_look);
+    }
+
     /// End of the source queue, if everything is durable at the target and a pull waits there at the master.
     #[must_use]
     pub fn waits_at(&self) -> Option<i64> {

@@ -7,7 +7,7 @@ use causeway_rocketmq::wire::properties::Remembered;
 use causeway_rocketmq::wire::record::{Record, body_crc};
 
 /// A topic of an instance, to which a message must not return.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LoopTarget {
     pub instance: InstanceIdentity,
     /// Checksum of the name; none for every topic.
@@ -24,6 +24,13 @@ impl LoopTarget {
     #[must_use]
     pub fn new(instance: InstanceIdentity, topic: &str) -> Self {
         Self { instance, topic: Some(body_crc(topic.as_bytes())) }
+    }
+
+    /// If a record is a copy that has been there, returns the source offset that it was last copied from.
+    #[must_use]
+    pub fn original(&self, record: &Record) -> Option<i64> {
+        let past = Provenance::parse(record.property(PROPERTY)?).ok()?;
+        self.is_passed(record, &past).then_some(past.offset)
     }
 
     /// True if a copy has been there, or may have been. One that waits in a delay topic is bound for another topic

@@ -376,7 +376,7 @@ impl<K: Sink> TargetWriter<K> {
             }
         }
         self.expected = end;
-        self.params.gauge.stored(offset..end);
+        self.params.gauge.stored(offset..end, ready.last_copied);
         let place = |source_offset| LastCopy { source_offset, target_offset: end.saturating_sub(1) };
         self.last_copy = ready.last_copied.map(place).or(self.last_copy);
         self.schedule_checks();

@@ -145,7 +145,7 @@ impl Client {
             let missing = self.missing_rights(broker, &[Right { resource, action: Action::Create }]).await;
             missing.is_ok_and(|missing| missing.is_empty())
         });
-        checks.buffer_unordered(CONCURRENCY).all(std::future::ready).await
+        checks.buffer_unordered(self.concurrency()).all(std::future::ready).await
     }
 
     async fn put_topics(&self, broker: &str, address: &Arc<str>, topics: &[(String, TopicSettings)]) -> bool {

@@ -16,12 +16,15 @@ use crate::sessions::Purpose;
 use crate::tables::{Nearby, Reading, Table};
 use crate::wire::code::request;
 use crate::wire::frame::{self, Frame, MAX_FRAME_BYTES, Serialization};
+use crate::wire::pop::{NOTES, TIMER_TOPIC};
 
 /// Size from which a table is worth saving on a line between regions.
 const LARGE_BYTES: usize = 16 * 1024;
 
-/// Time in which callers gather for such a table. All links of a node begin their rounds together.
-const GATHERING: Duration = Duration::from_millis(50);
+/// Time in which callers gather for a request to another region, and for a large table that crosses as a whole. All
+/// links of a node begin their rounds together.
+const GATHERING: Duration = Duration::from_millis(20);
+const LONG_GATHERING: Duration = Duration::from_millis(50);
 
 /// Timeout of a node nearby, and the time for which the server is asked directly after a failure.
 const NEARBY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,6 +36,7 @@ pub(super) fn is_table(code: i32) -> bool {
     matches!(
         code,
         request::GET_ALL_CONSUMER_OFFSET
+            | request::GET_BROKER_CONFIG
             | request::GET_ALL_TOPIC_CONFIG
             | request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
             | request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER
@@ -41,6 +45,32 @@ pub(super) fn is_table(code: i32) -> bool {
 }
 
 impl Client {
+    /// True for the small requests that each link makes in each round: for the brokers, and for their notes of pops.
+    pub(super) fn is_repeated(&self, Frame { code, fields, .. }: &Frame) -> bool {
+        let is_of_timers = || fields.get("topic") == Some(TIMER_TOPIC);
+        !self.inner.settings.copies
+            && match *code {
+                request::GET_BROKER_CLUSTER_INFO => true,
+                request::GET_ROUTEINFO_BY_TOPIC => is_of_timers(),
+                request::PULL_MESSAGE => is_of_timers() && fields.get("subscription") == Some(NOTES),
+                _ => false,
+            }
+    }
+
+    pub(super) async fn exchange_repeated(
+        &self,
+        session: &Session,
+        address: &str,
+        request: Frame,
+        timeout: Duration,
+    ) -> Result<Frame, Error> {
+        let Some(tables) = self.inner.settings.tables.as_ref().filter(|tables| tables.nearby.is_far()) else {
+            return self.exchange_unchanged(session, address, request, timeout).await;
+        };
+        let key = (address.to_owned(), request.code, format!("{:?}", request.fields));
+        tables.repeated.get(key, GATHERING, || self.exchange_unchanged(session, address, request, timeout)).await
+    }
+
     /// Reads a table for a node in another region, and returns the encoded response.
     pub async fn read_table(&self, Table { address, broker, code, cluster }: &Table) -> Result<Bytes, Error> {
         if !is_table(*code) {
@@ -75,7 +105,11 @@ impl Client {
             reading.last().is_costly = is_far && answer.body.len() >= LARGE_BYTES;
             Ok(answer)
         };
-        let gathering = if reading.last().is_costly { GATHERING } else { Duration::ZERO };
+        let gathering = match (reading.last().is_costly, is_far) {
+            (true, _) => LONG_GATHERING,
+            (_, true) => GATHERING,
+            _ => Duration::ZERO,
+        };
         reading.request.get_after(gathering, read).await
     }
 }

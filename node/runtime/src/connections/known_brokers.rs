@@ -63,6 +63,7 @@ pub type Unconfirmed = BTreeMap<String, RequestError>;
 pub(crate) struct VerifiedLists {
     results: Mutex<BTreeMap<InstanceIdentity, Verified>>,
     turns: Mutex<BTreeMap<Way, Arc<Turn>>>,
+    renewals: Mutex<BTreeMap<InstanceIdentity, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// An instance, and the network that replaces its own.
@@ -105,6 +106,16 @@ impl VerifiedLists {
             _ => self.note(instance, listed.to_vec(), result.clone()),
         }
         result
+    }
+
+    /// Runs `renew`, unless another caller is doing that for the instance. Then it waits for that one.
+    pub(crate) async fn renew(&self, instance: &Instance, renew: impl Future) {
+        let renewals = || self.renewals.lock().unwrap_or_else(PoisonError::into_inner);
+        let renewal = Arc::clone(renewals().entry(instance.identity).or_default());
+        match renewal.try_lock() {
+            Ok(_turn) => drop(renew.await),
+            Err(_) => drop(renewal.lock().await),
+        }
     }
 
     /// Result for the same brokers. A doubt counts only until something else is known of the instance.

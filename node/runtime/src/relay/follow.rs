@@ -36,7 +36,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 const LONG_WORK: usize = 1024 * 1024;
 
 /// Messages that a stock broker returns for one pull.
-pub(super) const PAGE: u32 = 32;
+const PAGE: u32 = 32;
 
 /// The stream is closed, nothing more can be sent.
 pub(crate) struct Over;

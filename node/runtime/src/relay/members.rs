@@ -10,14 +10,15 @@ use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
 use causeway_core::partition::PartitionId;
 use causeway_core::stream::SlaveReads;
+use causeway_replication::dormant::Look;
 use causeway_replication::ports::Read;
 use causeway_rocketmq::TableVersion;
 use futures::future::BoxFuture;
 
-use crate::connections::nearby::{WatchedQueue, WatchedTable, Watchers};
+use crate::connections::nearby::{DormantQueues, FarQueue, FarTable, NearbyNodes};
 use crate::relay::choice::Candidate;
 use crate::relay::wire::{Answer, Ask, Wanted};
-use crate::relay::{RelayedQueue, Relays, choice, tables};
+use crate::relay::{RelayedQueue, Relays, choice, looks, tables};
 
 /// Relays among the nodes of the cluster, chosen by their committed state and the connections of this node.
 pub struct Members {
@@ -55,17 +56,17 @@ impl Members {
     }
 }
 
-impl Watchers for Members {
-    fn read(&self, watched: WatchedTable, known: Option<TableVersion>) -> BoxFuture<'_, Option<TableVersion>> {
+impl NearbyNodes for Members {
+    fn read(&self, far: FarTable, known: Option<TableVersion>) -> BoxFuture<'_, Option<TableVersion>> {
         Box::pin(async move {
             // All nodes choose the same one for a server, so that they share its readings.
-            let node = *self.beside(&watched.instance, &watched.table.address).first()?;
-            tables::apply(self.ask(node, tables::opening(watched, known.as_ref())?).await?, known).await
+            let node = *self.beside(&far.instance, &far.table.address).first()?;
+            tables::apply(self.ask(node, tables::opening(far, known.as_ref())?).await?, known).await
         })
     }
 
-    fn read_digests(&self, place: WatchedQueue, offset: i64, maximum_messages: u32) -> BoxFuture<'_, Option<Read>> {
-        let WatchedQueue { instance, version, topic, queue } = place;
+    fn read_digests(&self, place: FarQueue, offset: i64, maximum_messages: u32) -> BoxFuture<'_, Option<Read>> {
+        let FarQueue { instance, version, topic, queue } = place;
         let place = RelayedQueue { instance, version, topic, queue, slave_reads: SlaveReads::MasterGone };
         Box::pin(async move {
             let node = *self.beside(&place.instance, &place.topic).first()?;
@@ -75,6 +76,13 @@ impl Watchers for Members {
                 return None;
             };
             batch.into_read(0)
+        })
+    }
+
+    fn look<'a>(&'a self, asked: &'a DormantQueues) -> BoxFuture<'a, Option<Vec<Look>>> {
+        Box::pin(async move {
+            let node = *self.beside(&asked.instance, &asked.instance).first()?;
+            looks::replied(&self.ask(node, looks::opening(asked)?).await?, asked)
         })
     }
 }

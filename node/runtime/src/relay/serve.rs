@@ -10,6 +10,7 @@ use causeway_cluster::transport::Peer;
 use causeway_cluster::transport::streams::{NotServed, StreamSender};
 use causeway_core::codec;
 use causeway_core::ids::NodeId;
+use causeway_replication::dormant::Look;
 use causeway_replication::ports::{Queue as _, Read, Source};
 use causeway_replication::read::recreation::RecreationGuard;
 use causeway_replication::traces::message_tracer::At;
@@ -18,14 +19,14 @@ use causeway_rules::REVISION;
 use causeway_rules::event::Names;
 use tokio::sync::Semaphore;
 
-use crate::connections::nearby::WatchedTable;
+use crate::connections::nearby::{DormantQueues, FarTable};
 use crate::relay::compression::{Compression, Packer};
-use crate::relay::follow::{Following, PAGE};
+use crate::relay::follow::Following;
 use crate::relay::prefilter::Screen;
 use crate::relay::settings::RelaySettings;
 use crate::relay::stats::Figures;
-use crate::relay::tables;
 use crate::relay::wire::{Answer, Answered, Ask, BatchWriter, Follow, Refusal, RelayedQueue, Screened, Wanted};
+use crate::relay::{looks, tables};
 
 /// Opens sources for relaying.
 pub(crate) trait Origins: Send + Sync + 'static {
@@ -34,7 +35,12 @@ pub(crate) trait Origins: Send + Sync + 'static {
     fn open(&self, place: &RelayedQueue) -> impl Future<Output = Result<Self::Source, Refusal>> + Send;
 
     /// Reads a table now. None after any failure: the node that asks finds out the reason itself.
-    fn table(&self, table: &WatchedTable) -> impl Future<Output = Option<Bytes>> + Send;
+    fn table(&self, table: &FarTable) -> impl Future<Output = Option<Bytes>> + Send;
+
+    /// Looks at queues now. None if the instance is not the one that the other node knows.
+    fn look(&self, _asked: &DormantQueues) -> impl Future<Output = Option<Vec<Look>>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// Result of a request.
@@ -77,11 +83,16 @@ impl<O: Origins> Server<O> {
     async fn answer_table(
         &self,
         from: NodeId,
-        (table, known): (WatchedTable, Option<u64>),
+        (table, known): (FarTable, Option<u64>),
         mut sender: StreamSender,
     ) -> Option<()> {
         let bytes = self.origins.table(&table).await?;
         sender.send(self.tables.reply((from, table), known, bytes).await?).await.ok()
+    }
+
+    async fn answer_looks(&self, asked: DormantQueues, mut sender: StreamSender) -> Option<()> {
+        sender.set_compression(true);
+        sender.send(looks::reply(&self.origins.look(&asked).await?)?).await.ok()
     }
 
     async fn answer(&self, opening: &[u8], mut sender: StreamSender) {
@@ -139,7 +150,7 @@ impl<O: Origins> Server<O> {
                 .await
                 .map(|read| self.raw(&read, Compression::Off)),
             Wanted::Digests { offset, maximum_messages } => {
-                let read = source.read(offset, maximum_messages.clamp(1, PAGE), Duration::ZERO).await;
+                let read = source.read(offset, maximum_messages.max(1), Duration::ZERO).await;
                 read.map(|read| self.raw(&without_bodies(read), Compression::Zstd))
             }
             Wanted::Bounds => source.bounds().await.map(|bounds| Answer::Bounds(bounds).short()),
@@ -181,9 +192,12 @@ impl<O: Origins> StreamServer for Server<O> {
         sender: StreamSender,
     ) -> Pin<Box<dyn Future<Output = Result<(), NotServed>> + Send + '_>> {
         Box::pin(async move {
-            match tables::asked(&opening) {
-                Some(asked) => _ = Box::pin(self.answer_table(from.identity.node, asked, sender)).await,
-                None => self.answer(&opening, sender).await,
+            if let Some(asked) = tables::asked(&opening) {
+                Box::pin(self.answer_table(from.identity.node, asked, sender)).await;
+            } else if let Some(asked) = looks::asked(&opening) {
+                Box::pin(self.answer_looks(asked, sender)).await;
+            } else {
+                self.answer(&opening, sender).await;
             }
             Ok(())
         })

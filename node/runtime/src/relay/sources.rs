@@ -6,12 +6,13 @@ use bytes::Bytes;
 use causeway_cluster::StreamServer;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_replication::dormant::Look;
 use causeway_replication::rocketmq::SourceQueue;
 use causeway_replication::traces::Tracer;
 use causeway_rocketmq::{Client, Queue};
 use tokio::sync::watch;
 
-use crate::connections::nearby::WatchedTable;
+use crate::connections::nearby::{DormantQueues, FarTable};
 use crate::connections::{ClientPool, Purpose};
 use crate::relay::serve::{Origins, Server};
 use crate::relay::settings::RelaySettings;
@@ -61,7 +62,13 @@ impl Origins for Registered {
         Ok(SourceQueue::new(client, Queue { topic, broker, id: place.queue.queue }))
     }
 
-    async fn table(&self, WatchedTable { instance, version, table }: &WatchedTable) -> Option<Bytes> {
+    async fn table(&self, FarTable { instance, version, table }: &FarTable) -> Option<Bytes> {
         self.client(instance, *version, Purpose::Lookup).await.ok()?.read_table(table).await.ok()
+    }
+
+    async fn look(&self, asked: &DormantQueues) -> Option<Vec<Look>> {
+        let is_wanted = || self.view.borrow().connection_version(&asked.instance) == Some(asked.version);
+        is_wanted().then_some(())?;
+        Some(self.instances.look_directly(asked).await).filter(|_| is_wanted())
     }
 }

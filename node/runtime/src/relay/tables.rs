@@ -18,7 +18,7 @@ use causeway_rocketmq::{Table, TableVersion};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::connections::nearby::WatchedTable;
+use crate::connections::nearby::FarTable;
 
 /// Begins the opening of a stream. No request for messages does, and earlier releases refuse it.
 const MARK: &[u8] = b"\xfftables\xff";
@@ -40,17 +40,17 @@ struct Ask {
     known: Option<u64>,
 }
 
-pub(crate) fn opening(watched: WatchedTable, known: Option<&TableVersion>) -> Option<Bytes> {
-    let WatchedTable { instance, version, table: Table { address, broker, code, cluster } } = watched;
+pub(crate) fn opening(far: FarTable, known: Option<&TableVersion>) -> Option<Bytes> {
+    let FarTable { instance, version, table: Table { address, broker, code, cluster } } = far;
     let ask = Ask { instance, version, address, broker, code, cluster, known: known.map(|known| known.number) };
     Some([MARK, &codec::encode(&ask).ok()?].concat().into())
 }
 
 /// The table that an opening asks for, and the version that it names.
-pub(crate) fn asked(opening: &[u8]) -> Option<(WatchedTable, Option<u64>)> {
+pub(crate) fn asked(opening: &[u8]) -> Option<(FarTable, Option<u64>)> {
     let Ask { instance, version, address, broker, code, cluster, known } =
         codec::decode(opening.strip_prefix(MARK)?).ok()?;
-    Some((WatchedTable { instance, version, table: Table { address, broker, code, cluster } }, known))
+    Some((FarTable { instance, version, table: Table { address, broker, code, cluster } }, known))
 }
 
 /// Applies a reply. The checksum of its frame shows if it was made for another version.
@@ -73,7 +73,7 @@ pub(crate) struct Sent(Mutex<Versions>);
 
 struct Versions {
     last_number: u64,
-    by_node: BTreeMap<(NodeId, WatchedTable), (TableVersion, Instant)>,
+    by_node: BTreeMap<(NodeId, FarTable), (TableVersion, Instant)>,
 }
 
 impl Sent {
@@ -83,7 +83,7 @@ impl Sent {
     }
 
     /// The reply that brings a node from the version that it has named to these bytes.
-    pub(crate) async fn reply(&self, key: (NodeId, WatchedTable), known: Option<u64>, bytes: Bytes) -> Option<Bytes> {
+    pub(crate) async fn reply(&self, key: (NodeId, FarTable), known: Option<u64>, bytes: Bytes) -> Option<Bytes> {
         let (before, number) = self.replace(key, known, bytes.clone());
         let mut reply = number.to_be_bytes().to_vec();
         if known == Some(number) {
@@ -103,7 +103,7 @@ impl Sent {
     }
 
     /// Returns the named version, which is empty if it is unknown, and the number of the new one.
-    fn replace(&self, key: (NodeId, WatchedTable), known: Option<u64>, bytes: Bytes) -> (Bytes, u64) {
+    fn replace(&self, key: (NodeId, FarTable), known: Option<u64>, bytes: Bytes) -> (Bytes, u64) {
         let Versions { last_number, by_node } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         by_node.retain(|_, (_, at)| at.elapsed() < KEPT_FOR);
         let before = by_node.remove(&key).map(|(version, _)| version).filter(|version| Some(version.number) == known);
@@ -120,9 +120,9 @@ mod tests {
 
     use super::*;
 
-    fn watched() -> WatchedTable {
+    fn far() -> FarTable {
         let table = Table { address: "a:1".to_owned(), broker: None, code: 43, cluster: None };
-        WatchedTable { instance: name("qingdao"), version: 1, table }
+        FarTable { instance: name("qingdao"), version: 1, table }
     }
 
     /// Offsets of so many groups. Those of every thousandth one depend on `step`.
@@ -141,7 +141,7 @@ mod tests {
 
     /// Returns the size of the reply.
     async fn transfer(sent: &Sent, known: &mut Option<TableVersion>, bytes: Bytes) -> usize {
-        let (table, named) = asked(&opening(watched(), known.as_ref()).unwrap()).unwrap();
+        let (table, named) = asked(&opening(far(), known.as_ref()).unwrap()).unwrap();
         let reply = sent.reply((NodeId(1), table), named, bytes.clone()).await.unwrap();
         *known = apply(reply.clone(), known.take()).await;
         assert!(known.as_ref().unwrap().bytes == bytes);
@@ -174,7 +174,7 @@ mod tests {
         let (sent, mut known) = (Sent::new(7), None);
         transfer(&sent, &mut known, offsets(50, 0)).await;
         let number = known.unwrap().number;
-        let reply = sent.reply((NodeId(1), watched()), Some(number), offsets(51, 0)).await.unwrap();
+        let reply = sent.reply((NodeId(1), far()), Some(number), offsets(51, 0)).await.unwrap();
         assert_eq!(apply(reply, Some(TableVersion { number, bytes: offsets(50, 1) })).await, None);
         assert_eq!(apply(Bytes::copy_from_slice(&number.to_be_bytes()), None).await, None);
     }

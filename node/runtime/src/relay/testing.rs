@@ -28,7 +28,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
-use crate::connections::nearby::WatchedTable;
+use crate::connections::nearby::FarTable;
 use crate::relay::serve::{Origins, Server};
 use crate::relay::source::RelaySource;
 use crate::relay::stats::Figures;
@@ -97,7 +97,7 @@ impl Origins for MemorySources {
         }
     }
 
-    async fn table(&self, _table: &WatchedTable) -> Option<Bytes> {
+    async fn table(&self, _table: &FarTable) -> Option<Bytes> {
         None
     }
 }

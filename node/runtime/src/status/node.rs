@@ -37,7 +37,12 @@ pub struct NodeReport {
     pub reports_followers: bool,
     /// `None` if the node is no name server.
     pub followers: Option<Followers>,
+    /// `None` in its first seconds, and for earlier releases.
+    pub cross_region: Option<CrossRegionRates>,
 }
+
+/// Bytes a second that a node exchanges with other regions, by region and purpose.
+pub type CrossRegionRates = BTreeMap<Name, BTreeMap<String, u64>>;
 
 /// Clients that are connected to a node's name server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

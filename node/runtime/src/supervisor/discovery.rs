@@ -205,7 +205,7 @@ async fn is_unchanged<P: Proposer>(discovering: &Discovering<P>, stream: &Stream
     known == queue_life::queues(&source) && current().all(|(_, partition)| takes_copies(&partition.target))
 }
 
-/// The known route of a topic, if it still holds and its brokers were recognised a moment ago.
+/// The known route of a topic, if it still holds and its brokers are recognised.
 async fn confirmed_route<P: Proposer>(
     discovering: &Discovering<P>,
     way: InstanceRoute<'_>,
@@ -213,7 +213,11 @@ async fn confirmed_route<P: Proposer>(
 ) -> Option<Arc<Route>> {
     let route = connect(discovering, way).await.ok()??.confirmed_route(topic, SHARED_FOR).await?;
     let view = discovering.proposer.view();
-    discovering.instances.verified.covers(view.instances.get(way.instance)?, &route).then_some(route)
+    let (Discovering { proposer, instances, .. }, instance) = (discovering, view.instances.get(way.instance)?);
+    if !instances.verified.covers(instance, &route) {
+        instances.verified.renew(instance, Box::pin(recognise(proposer, instances, way, None))).await;
+    }
+    instances.verified.covers(instance, &route).then_some(route)
 }
 
 /// Finds queues only while it is clear which broker is which, so that those of a renamed one are not copied again.

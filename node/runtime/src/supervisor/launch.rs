@@ -8,6 +8,7 @@ mod ends;
 mod grpc;
 mod old_offsets;
 mod outage;
+mod way_back;
 
 use std::sync::Arc;
 
@@ -35,8 +36,10 @@ use tracing::Instrument as _;
 
 use crate::connections::{ClientPool, Purpose};
 use crate::relay::{RelayedQueue, RelayedSource};
+use crate::status::StatusBoard;
 use crate::supervisor::dead_letter_topic::DeadLetterTopic;
 use crate::supervisor::launch::ends::Ends;
+use crate::supervisor::launch::way_back::Copies;
 
 pub use crate::shared::Shared;
 
@@ -147,6 +150,8 @@ pub struct Launch {
     pub shared: Shared,
     /// Live metrics.
     pub gauge: Arc<PartitionGauge>,
+    /// The metrics of this node's other partitions.
+    pub board: Arc<StatusBoard>,
     /// Receives the progress of the run.
     pub progress: Arc<ProgressCell>,
     /// Held while a batch is in flight to the target queue.
@@ -243,7 +248,10 @@ async fn connect(mut launch: Launch) -> Result<LocalBoxFuture<'static, Partition
     let subscription = subscription(stream, partition);
     let clock =
         broker_clock::follow(source_client.clone(), partition.source_broker(id).to_owned(), Arc::clone(&launch.gauge));
-    let ends = Ends { source: source_client, subscription, relayed, target: target_client };
+    let (instances, board) = (Arc::clone(&shared.instances), Arc::clone(&launch.board));
+    let copies = || Arc::new(Copies::new(instances, board, id.clone(), launch.committed.loop_target()));
+    let copies = stream.link.is_some().then(copies);
+    let ends = Ends { source: source_client, subscription, relayed, copies, target: target_client };
     launch.committed.partition.start = start;
     let copying = ends::run(job(launch, given), ends).instrument(whose);
     Ok(Box::pin(async move {
@@ -282,7 +290,7 @@ fn subscription(stream: &Stream, partition: &Partition) -> Option<Subscription> 
 
 /// Builds the job for the data path.
 pub(crate) fn job(launch: Launch, already_delivered: GivenTo) -> PartitionJob {
-    let Launch { committed, shared, gauge, progress, target_lock, throttle, stop, lease, in_flight } = launch;
+    let Launch { committed, shared, gauge, progress, target_lock, throttle, stop, lease, in_flight, .. } = launch;
     let delayed_lost_at = committed.delayed_lost_at();
     let PartitionSnapshot { cluster, id, partition, stream, source, target, .. } = committed;
     let dead_letters = stream.spec.delivery.dead_letters.clone().map(|end| {

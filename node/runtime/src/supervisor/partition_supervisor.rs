@@ -12,6 +12,7 @@
 //! carries them out, and `hand_over` does so for partitions that move to other nodes. A partition is never started
 //! before its earlier run has ended, nor without a lease, and a run is never resumed.
 
+mod dormant;
 mod hand_over;
 mod pacing;
 mod readers;
@@ -140,6 +141,7 @@ pub struct PartitionSupervisor<P> {
     /// Partitions to reconcile even if the state has not changed.
     due: BTreeSet<PartitionId>,
     readers: readers::Runs,
+    dormancy: dormant::Dormancy,
     locks: TargetLocks,
     paces: StreamThrottles,
     next_arbiter: usize,
@@ -164,6 +166,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             seen: Arc::default(),
             due: BTreeSet::new(),
             readers: BTreeMap::new(),
+            dormancy: dormant::Dormancy::default(),
             locks: TargetLocks::default(),
             paces: StreamThrottles::default(),
             next_arbiter: 0,
@@ -186,6 +189,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         let (me, view) = (self.deps.me, self.deps.proposer.view());
         let before = std::mem::replace(&mut self.seen, Arc::clone(&view));
         let mut due = affected(me, &before, &view);
+        self.follow_standbys(&view);
         due.append(&mut self.due);
         self.running.releases.keep_current(me, &view);
         self.deps.shared.instances.keep_current(&view);
@@ -198,7 +202,11 @@ impl<P: Proposer> PartitionSupervisor<P> {
         let (mut room, mut postponed) = (STARTS_AT_ONCE.max(due.len() / 8), false);
         for id in &due {
             self.forget_what_is_over(&view, id);
-            match (action(me, &view, &self.running, id), &lease) {
+            let action = action(me, &view, &self.running, id);
+            if self.is_dormant(&view, id, matches!(action, Some(Action::Start(..)))) {
+                continue;
+            }
+            match (action, &lease) {
                 (Some(Action::Stop(_)), _) => self.stop(&view, id),
                 (Some(Action::Start(id, _)), Err(LeaseLost)) => {
                     self.wait_for_lease(&view, &id, context);
@@ -262,6 +270,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
         context: &mut Context<Self>,
     ) {
         let Some(committed) = PartitionSnapshot::about(view, id) else { return };
+        self.keep_awake(view, id);
         let in_flight = self.in_flight(id, &committed.partition);
         let gauge = self.gauge(id, view, clock::now());
         if !matches!(gauge.condition().state, RunState::Blocked | RunState::Starting) {
@@ -283,6 +292,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             committed,
             shared: self.deps.shared.clone(),
             gauge: Arc::clone(&gauge),
+            board: Arc::clone(&self.deps.board),
             progress,
             target_lock,
             throttle,
@@ -456,6 +466,7 @@ impl<P: Proposer> Actor for PartitionSupervisor<P> {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.add_stream(view_changes(self.deps.proposer.watch(), PAUSE));
+        context.run_interval(dormant::TICK, Self::tend_dormant);
     }
 }
 

@@ -205,6 +205,9 @@ metrics! {
         "Requests of this node to a broker or name server of an instance: pull, send, offset, route or admin.";
     BROKER_BYTES = Counter "causeway_broker_bytes_total", "bytes", &["rocketmq", "kind", "direction"],
         "Bytes of the answered requests of this node to an instance: sent or received. Without TLS and packet headers.";
+    CROSS_REGION_BYTES = Counter "causeway_cross_region_bytes_total", "bytes",
+        &["region", "rocketmq", "purpose", "direction"],
+        "Bytes on this node's connections to another region: to an instance, or to nodes for relay and cluster.";
     BROKER_WAITS = Counter "causeway_broker_budget_wait_seconds_total", "seconds", &["rocketmq", "address"],
         "Time that administrative requests of this node waited for the budget of a broker.";
     NETWORK_WAITS = Counter "causeway_network_wait_seconds_total", "seconds", &["network", "limit"],

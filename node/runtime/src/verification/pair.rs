@@ -12,10 +12,9 @@ use causeway_replication::transform::rulebook::Rulebook;
 use causeway_replication::verify::compare::Subject;
 use std::sync::Arc;
 
-use crate::connections::nearby::WatchedQueue;
+use crate::connections::digests::DigestSource;
 use crate::connections::{ClientPool, Purpose};
 use crate::supervisor::launch::PartitionSnapshot;
-use crate::verification::digests::DigestSource;
 
 pub struct Pair {
     pub source: SourceQueue,
@@ -49,15 +48,8 @@ impl Pair {
         let reads_bodies = committed.stream.keeps_delayed()
             || !spec.rules.are_only_tags()
             || earlier.iter().any(|past| !past.rules.are_only_tags());
-        let place = WatchedQueue {
-            instance: spec.source.instance.clone(),
-            version: committed.source_version,
-            topic: spec.source.topic.clone(),
-            queue: partition.source(id).queue_id(),
-        };
-        let watchers = instances.watchers().filter(|_| !reads_bodies && spec.networks.source.is_none());
         let source = SourceQueue::new(client, queue);
-        let digests = DigestSource { direct: source.clone(), relayed: watchers.map(|all| (all, place)) };
+        let digests = instances.digests(spec.source_route(), source.clone(), reads_bodies);
         let client = instances.connect(spec.target_route(), Purpose::Lookup).await?;
         let target = TargetQueue { client, queue: queue_of(&spec.target.topic, &partition.target) };
         Ok(Some(Self { source, digests, target, committed, rules, known_from }))

@@ -6,7 +6,7 @@ use causeway_api::migration::{Assessment, MigrationAccount, ObstacleSeverity, Re
 use causeway_core::format::{UNKNOWN, approximate, bytes, counted, grouped, or_unknown, seconds_or_unknown};
 use causeway_core::time_text::time;
 
-use crate::cli::language::own;
+use crate::cli::language::{own, own_around};
 use crate::cli::screen::Screen;
 use crate::cli::stream_text::word;
 use crate::cli::table::{Column, Table};
@@ -97,6 +97,13 @@ pub(super) fn assessment(screen: &mut Screen, found: &Assessment, is_wide: bool)
     screen.field("broker users", 16, &known(found.users.as_ref().map(|users| list(users, names))));
     screen.field("estimated size", 16, &size);
     screen.field("estimated time", 16, &format!("{} ({rate}/s)", own(duration(found.copy_seconds))));
+    let bandwidth = found.cross_region_bytes_per_second.map(|line| {
+        let (with, without) = (bytes(line.with_relay), bytes(line.without_relay));
+        own_around([&with, &without], |[with, without]| {
+            format!("{with}/s between regions with a node in each, otherwise {without}/s")
+        })
+    });
+    screen.field("bandwidth", 16, &known(bandwidth));
     let count = |severity| found.obstacles.iter().filter(|obstacle| obstacle.severity == severity).count();
     let counts = [
         (found.topics.len(), "topic"),

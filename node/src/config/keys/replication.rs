@@ -85,6 +85,14 @@ pub(super) const KEYS: &[Key] = &[
          after its time. Brokers close idle connections after 120 s.",
     ),
     integer(
+        "replication.dormant_from_queues",
+        1_000,
+        1,
+        1_000_000_000,
+        "From this many queues in the cluster on, quiet queues of a standby are only checked for late messages, every \
+         20 s. That saves most of the memory for the second direction of a switched link.",
+    ),
+    integer(
         "replication.search_back_messages",
         100_000,
         1,

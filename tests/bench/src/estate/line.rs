@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use causeway_tests::estate::QUEUES;
+use causeway_tests::estate::{QUEUES, create_topics};
+use causeway_tests::java;
 use causeway_tests::measure::bodies::Content;
 use causeway_tests::measure::page::{processor, rounded, section};
-use causeway_tests::regions::traffic::{BODY, Traffic};
+use causeway_tests::process::Process;
+use causeway_tests::regions::traffic::{BODY, Traffic, topic};
 use causeway_tests::regions::{Crossed, ONE_NODE, PRIMARY, Regions, STANDBY, THREE_NODES};
 use causeway_tests::scenario::markdown::Table;
 use causeway_tests::scenario::node::NodeSettings;
@@ -24,6 +26,9 @@ const BYTES_PER_SECOND: u64 = 2_500_000;
 /// Time in which the checks after a start or a move end.
 const SETTLING: Duration = Duration::from_secs(25);
 
+/// Time in which the bridge asks for the route and the offsets of each topic, one after the other.
+const BRIDGE_START: Duration = Duration::from_secs(420);
+
 #[derive(Debug, Args)]
 pub(super) struct LineOptions {
     /// Count the bytes between two regions instead, with these round trips in milliseconds
@@ -38,6 +43,9 @@ pub(super) struct LineOptions {
     /// With --line: number of topics
     #[arg(long, default_value_t = 500)]
     line_topics: u64,
+    /// With --line: measure a Java bridge at the standby too, with the first round trip. It copies no offsets
+    #[arg(long)]
+    bridge: bool,
     /// With --line: measure this binary too
     #[arg(long, value_name = "FILE")]
     against: Option<PathBuf>,
@@ -66,16 +74,23 @@ pub(super) fn run(options: &LineOptions, seconds: u64) -> String {
                 let other = if binary.is_some() { ", other binary" } else { "" };
                 heads.push(format!("{nodes} node{}, {round_trip} ms{other}", if nodes == 1 { "" } else { "s" }));
                 let settings = NodeSettings { binary: binary.cloned(), ..NodeSettings::default() };
-                let regions = Regions::start(if nodes == 1 { ONE_NODE } else { THREE_NODES }, &settings);
-                regions.wire.set_one_way(Duration::from_millis(round_trip) / 2);
-                regions.wire.set_bytes_per_second(BYTES_PER_SECOND);
-                let traffic = Traffic::create(&regions.primary.brokers[0].address(), options.line_topics);
-                runs.push(Run { regions, traffic, seconds, figures: Figures::new() }.measure(links));
+                let nodes = if nodes == 1 { ONE_NODE } else { THREE_NODES };
+                runs.push(Run::start(nodes, &settings, round_trip, (options.line_topics, seconds)).measure(links));
             }
         }
+        if options.bridge && links == 1 {
+            heads.push(format!("Java bridge, {} ms", options.line[0]));
+            runs.push(
+                Run::start(ONE_NODE, &NodeSettings::default(), options.line[0], (options.line_topics, seconds))
+                    .bridge(),
+            );
+        }
         let mut table = Table::new(&Vec::from_iter(heads.iter().map(String::as_str)));
-        for (row, (name, _)) in runs[0].iter().enumerate() {
-            table.row(&Vec::from_iter([name].into_iter().chain(runs.iter().map(|run| &run[row].1)).cloned()));
+        for (name, _) in &runs[0] {
+            let value = |run: &Figures| run.iter().find(|(row, _)| row == name).map(|(_, value)| value.clone());
+            table.row(&Vec::from_iter(
+                [name.clone()].into_iter().chain(runs.iter().map(|run| value(run).unwrap_or_default())),
+            ));
         }
         out += &format!("{}\n", table.text());
     }
@@ -85,11 +100,39 @@ pub(super) fn run(options: &LineOptions, seconds: u64) -> String {
 struct Run {
     regions: Regions,
     traffic: Traffic,
+    topics: u64,
     seconds: u64,
     figures: Figures,
 }
 
 impl Run {
+    fn start(nodes: &[&'static str], settings: &NodeSettings, round_trip: u64, (topics, seconds): (u64, u64)) -> Self {
+        let regions = Regions::start(nodes, settings);
+        regions.wire.set_one_way(Duration::from_millis(round_trip) / 2);
+        regions.wire.set_bytes_per_second(BYTES_PER_SECOND);
+        let traffic = Traffic::create(&regions.primary.brokers[0].address(), topics);
+        Self { regions, traffic, topics, seconds, figures: Figures::new() }
+    }
+
+    /// The bridge ends when it has sent every message, so its end shows that it has kept up.
+    fn bridge(mut self) -> Figures {
+        let topics = Vec::from_iter((0..self.topics).map(topic));
+        create_topics(&self.regions.standby.brokers[0].address(), topics.clone(), QUEUES);
+        let (messages, [source, target]) = (self.topics * QUEUES + 2 * RATE * self.seconds, &self.regions.access);
+        let mut command = java::bridge(source, target, (&topics.join(","), ""), messages, false);
+        command.args(["--beside", &self.regions.beside_first_node()]);
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let mut bridge = Process::start("bridge", command, &folder.path().join("log"));
+        sleep(BRIDGE_START);
+        self.idle("no traffic");
+        for (name, content) in [("random bodies", Content::Noise), ("JSON orders", Content::Json)] {
+            let crossed = self.regions.count(|| self.traffic.run(content, RATE, self.seconds));
+            self.note_bytes(name, &crossed);
+        }
+        assert!(bridge.wait(SETTLING).success(), "{}", bridge.log_tail(20));
+        self.figures
+    }
+
     fn measure(mut self, links: u64) -> Figures {
         let [primary, standby] = [&self.regions.primary, &self.regions.standby].map(|at| at.brokers[0].address());
         for link in 0..links {
@@ -110,8 +153,8 @@ impl Run {
         self.time("switchover", |run| {
             run.regions.command(&format!("link switchover dr0 --to {STANDBY} --route-seconds 0 --force"));
         });
+        self.time("then both directions run", |run| run.regions.wait_both_ways("dr0", run.topics));
         self.traffic.move_to(&standby);
-        sleep(SETTLING);
         self.idle("after it: no traffic");
         self.load("after it: random bodies", Content::Noise, &primary);
         self.figures

@@ -20,6 +20,9 @@ const FLOOR: &str = "floor";
 /// Time after the start, in which the brokers' compilers still work.
 const SETTLING: Duration = Duration::from_secs(10);
 
+/// Time in which the partitions that read the standby become dormant, if they have just been started.
+const DORMANT: Duration = Duration::from_secs(130);
+
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Rows of the report: a name and a value with its unit.
@@ -164,7 +167,9 @@ impl Run {
     fn switch(&mut self) {
         self.time("switchover", |run| run.command("link switchover dr --to target --route-seconds 0"));
         self.time("then every queue runs in both directions", |run| run.wait_running(run.estate.topics * 2));
-        self.memory("memory in both directions");
+        sleep(DORMANT);
+        self.load("idle afterwards", |_| sleep(SETTLING * 4));
+        self.memory("memory afterwards");
         self.brokers.pop();
         self.time("failover", |run| run.command("link failover dr --to source"));
     }

@@ -11,7 +11,6 @@ use futures::StreamExt as _;
 use tokio::time::{Instant, timeout};
 
 use super::Ends;
-use crate::links::CONCURRENCY;
 use crate::offsets::write::is_consumed;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -85,7 +84,7 @@ impl DeletedGroups {
         let asked = futures::stream::iter(&(&unlisted - &self.committing) - &self.names).map(|group| async move {
             (is_consumed(&ends.source, &ends.source_brokers, &group).await == Ok(false)).then_some(group)
         });
-        let mut asked = asked.buffer_unordered(CONCURRENCY);
+        let mut asked = asked.buffer_unordered(ends.source.concurrency());
         while let Some(deleted) = asked.next().await {
             self.names.extend(deleted);
         }

@@ -32,7 +32,7 @@ use crate::offsets::translator::{OffsetTranslator, is_removed};
 use crate::offsets::way_back::has_new_target;
 
 /// Number of source queues that are examined concurrently.
-const CONCURRENCY: usize = 64;
+const CONCURRENCY: usize = 128;
 
 type Part<'a> = (&'a PartitionId, &'a Partition);
 

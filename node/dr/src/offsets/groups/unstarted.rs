@@ -9,7 +9,6 @@ use causeway_replication::request_error::RequestError;
 use futures::StreamExt as _;
 
 use super::{Compared, Comparison, Ends, Scope, TopicQueue, restarted_at};
-use crate::links::CONCURRENCY;
 use crate::offsets::policy::homes_of;
 
 /// Gives the group the offset 0 in these queues, so that a comparison includes them. Returns true if there are any.
@@ -21,7 +20,7 @@ pub(super) async fn add_offsets(ends: &Ends, scope: &Scope<'_>, compared: &mut C
     let is_unknown = |full: &String| !groups.contains_key(full) && !ends.source_names.own(full).is_some_and(has_home);
     let unknown = BTreeSet::from_iter(added.iter().map(|(full, _)| full).filter(|full| is_unknown(full)).cloned());
     let asked = futures::stream::iter(unknown).map(|full| async { (ends.source.has_retry_topic(&full).await, full) });
-    let mut asked = asked.buffer_unordered(CONCURRENCY);
+    let mut asked = asked.buffer_unordered(ends.source.concurrency());
     let mut of_standby = BTreeSet::new();
     while let Some((has_run_here, full)) = asked.next().await {
         if !has_run_here.map_err(|error| RequestError::at(scope.way.0, &error))? {
