@@ -301,6 +301,16 @@ impl Client {
         if self.is_repeated(&request) {
             return Box::pin(self.exchange_repeated(session, address, request, timeout)).await;
         }
+        self.exchange_unshared(session, address, request, timeout).await
+    }
+
+    async fn exchange_unshared(
+        &self,
+        session: &Session,
+        address: &str,
+        request: Frame,
+        timeout: Duration,
+    ) -> Result<Frame, Error> {
         if releases::depends_on_release(request.code) {
             return Box::pin(self.exchange_by_release(session, address, request, timeout)).await;
         }

@@ -65,10 +65,10 @@ impl Client {
         timeout: Duration,
     ) -> Result<Frame, Error> {
         let Some(tables) = self.inner.settings.tables.as_ref().filter(|tables| tables.nearby.is_far()) else {
-            return self.exchange_unchanged(session, address, request, timeout).await;
+            return self.exchange_unshared(session, address, request, timeout).await;
         };
         let key = (address.to_owned(), request.code, format!("{:?}", request.fields));
-        tables.repeated.get(key, GATHERING, || self.exchange_unchanged(session, address, request, timeout)).await
+        tables.repeated.get(key, GATHERING, || self.exchange_unshared(session, address, request, timeout)).await
     }
 
     /// Reads a table for a node in another region, and returns the encoded response.
