@@ -86,6 +86,14 @@ groups:
           summary: "messages that a failover of {{ $labels.link }} left behind wait for a decision"
           description: "causeway link divergence {{ $labels.link }} lists them. Decide before retention removes them."
 
+      - alert: CausewayLinkLeftBehind
+        expr: sum by (link) (max by (link, kind, state) (causeway_link_roll_call_applications{state=~"stayed|silent"})) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} applications have not arrived after the move of {{ $labels.link }}"
+          description: "causeway link moves {{ $labels.link }} names them, with their hosts and what to do."
+
       - alert: CausewayLinkNotMeasured
         expr: max by (link) (causeway_link_reporting) unless max by (link) (causeway_link_readiness)
         for: 10m

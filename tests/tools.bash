@@ -20,6 +20,19 @@ debian() {
     } >/dev/null || die "these Debian packages are missing; install them, or those of your system: ${missing[*]}"
 }
 
+# Ends unless these programs are recent enough. Each argument is PROGRAM:VERSION.
+require() {
+    local wanted program option found old=()
+    for wanted in "$@"; do
+        program=${wanted%:*} option=--version
+        [[ $program != go ]] || option=version
+        found=$("$program" "$option" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=
+        printf '%s\n' "${wanted#*:}" "$found" | sort --version-sort --check=quiet ||
+            old+=("$program ${wanted#*:} or later is needed (found: ${found:-none}); install it, and put it on the PATH")
+    done
+    ((${#old[@]} == 0)) || die "${old[@]}"
+}
+
 # Puts a version ($2) of a cargo subcommand ($1) on the PATH: built by conda-forge if there is micromamba, else here.
 cargo_tool() {
     local folder="$cache/$1-$2"

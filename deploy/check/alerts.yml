@@ -128,6 +128,22 @@ tests:
           - { value: 1, labels: '{alertname="CausewayLinkUndecided",link="dr"}' }
           - { value: 1, labels: '{alertname="CausewayLinkAtRisk",link="dr",check="rehearsal"}' }
 
+  - name: a move leaves a group behind, and a quiet topic is no fault
+    interval: 1m
+    input_series:
+      - series: causeway_link_roll_call_applications{node="n1",link="dr",kind="consumers",state="silent"}
+        values: 0 0 1 1 0
+      - series: causeway_link_roll_call_applications{node="n1",link="dr",kind="producers",state="quiet"}
+        values: 1x4
+    promql_expr_test:
+      - eval_time: 2m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing",alertname=~".*Link.*"})
+        exp_samples: []
+      - eval_time: 3m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing",alertname=~".*Link.*"})
+        exp_samples:
+          - { value: 1, labels: '{alertname="CausewayLinkLeftBehind",link="dr"}' }
+
   - name: a sound link is quiet until no node reports it
     interval: 1m
     input_series:

@@ -35,6 +35,8 @@ pub mod link_clients;
 pub mod link_drift;
 pub mod link_drill;
 pub mod link_limit;
+pub mod link_moves;
+pub mod link_offsets;
 pub mod link_operation;
 pub mod link_queues;
 mod link_show;

@@ -138,7 +138,7 @@ impl RaftStore {
         let result = (self.log.table().tree(), self.meta.table().tree()).transaction(|(log, meta)| {
             log.apply_batch(log_batch.rows())?;
             meta.apply_batch(meta_batch.rows())?;
-            Ok::<(), ConflictableTransactionError<std::convert::Infallible>>(())
+            Ok::<(), ConflictableTransactionError<!>>(())
         });
         match result {
             Ok(()) => Ok(()),

@@ -109,6 +109,11 @@ async function failoverAndBack(user) {
   await user.sees("primary qingdao → standby hohhot");
   await user.seesNo("under way");
   assert.deepEqual(await ask("at qingdao"), { messages: 50, is_closed: false });
+
+  await user.follow("Moves");
+  await user.sees("Switchover from hohhot to qingdao");
+  await user.sees("Failover from qingdao to hohhot");
+  await user.check();
 }
 
 module.exports = { linkWithStandby, failoverAndBack };

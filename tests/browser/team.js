@@ -36,7 +36,6 @@ async function journey(user) {
   await user.check("team-target");
   assert.deepEqual(await user.dialog.locator("label.required:visible").allInnerTexts(), [
     "Name",
-    "SQL statement",
     "Address",
     "Database",
     "User",

@@ -5,10 +5,13 @@ import java.io.OutputStreamWriter;
 import java.io.Writer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Future;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
@@ -19,6 +22,7 @@ import org.apache.kafka.clients.admin.ScramMechanism;
 import org.apache.kafka.clients.admin.UserScramCredentialUpsertion;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -39,6 +43,9 @@ final class KafkaTool {
         List<String> topics = List.of(arguments).subList(2, arguments.length);
         switch (arguments[1]) {
             case "create" -> create(settings, topics);
+            case "place" -> place(settings, topics.get(0), Integer.parseInt(topics.get(1)), topics.subList(2, topics.size()));
+            case "send" -> send(settings, topics.get(0), topics.get(1), Integer.parseInt(topics.get(2)), topics.get(3));
+            case "commit" -> commit(settings, topics.get(0), topics.get(1), Long.parseLong(topics.get(2)));
             case "produce" -> produce(settings, topics.get(0), topics.get(1));
             case "read", "dump" -> read(settings, topics.get(0), arguments[1].equals("dump"));
             case "unusual" -> unusual(settings, topics.get(0), Integer.parseInt(topics.get(1)));
@@ -50,6 +57,47 @@ final class KafkaTool {
     private static void create(Map<String, Object> settings, List<String> topics) throws Exception {
         try (Admin admin = Admin.create(settings)) {
             admin.createTopics(topics.stream().map(name -> new NewTopic(name, PARTITIONS, (short) 1)).toList()).all().get();
+        }
+    }
+
+    /** Creates a topic whose partitions have replicas on these brokers, which lead them in turn. */
+    private static void place(Map<String, Object> settings, String topic, int partitions, List<String> brokers) throws Exception {
+        Map<Integer, List<Integer>> replicas = new HashMap<>();
+        for (int partition = 0; partition < partitions; partition++) {
+            List<Integer> ids = new ArrayList<>(brokers.stream().map(Integer::valueOf).toList());
+            Collections.rotate(ids, -partition);
+            replicas.put(partition, ids);
+        }
+        try (Admin admin = Admin.create(settings)) {
+            while (admin.describeCluster().nodes().get().size() < replicas.get(0).stream().max(Integer::compare).get()) {
+                Thread.sleep(200);
+            }
+            var unclean = Map.of("unclean.leader.election.enable", "true");
+            admin.createTopics(List.of(new NewTopic(topic, replicas).configs(unclean))).all().get();
+        }
+    }
+
+    /** Sends the values `PREFIX NUMBER` to the partitions in turn, with gzip. A manner is `fast`, `slow` or `large`. */
+    private static void send(Map<String, Object> settings, String topic, String prefix, int count, String manner) throws Exception {
+        settings.put("compression.type", "gzip");
+        String padding = manner.equals("large") ? " ".repeat(100_000) : "";
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            int partitions = producer.partitionsFor(topic).size();
+            List<Future<?>> sends = new ArrayList<>();
+            for (int number = 0; number < count; number++) {
+                sends.add(producer.send(new ProducerRecord<>(topic, number % partitions, null, prefix + " " + number + padding)));
+                Thread.sleep(manner.equals("slow") ? 10 : 0);
+            }
+            for (Future<?> send : sends) {
+                send.get();
+            }
+        }
+    }
+
+    /** Commits an offset of a group in the first partition. */
+    private static void commit(Map<String, Object> settings, String topic, String group, long offset) throws Exception {
+        try (Admin admin = Admin.create(settings)) {
+            admin.alterConsumerGroupOffsets(group, Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(offset))).all().get();
         }
     }
 

@@ -1,14 +1,19 @@
 import java.util.List;
 import java.util.Map;
+import org.opensearch.Version;
 import org.opensearch.common.settings.Settings;
 import org.opensearch.node.InternalSettingsPreparer;
 import org.opensearch.node.Node;
-import org.opensearch.transport.Netty4Plugin;
+import org.opensearch.plugins.PluginInfo;
+import org.opensearch.transport.Netty4ModulePlugin;
 
 /** SearchNode FOLDER HTTP_PORT TRANSPORT_PORT: OpenSearch from its jars, without the scripts of a distribution. */
 final class SearchNode extends Node {
+    private static final PluginInfo HTTP =
+        new PluginInfo("netty", "", "1", Version.CURRENT, "25", Netty4ModulePlugin.class.getName(), List.of(), false);
+
     private SearchNode(Settings settings) {
-        super(InternalSettingsPreparer.prepareEnvironment(settings, Map.of(), null, () -> "test"), List.of(Netty4Plugin.class), true);
+        super(InternalSettingsPreparer.prepareEnvironment(settings, Map.of(), null, () -> "test"), List.of(HTTP), true);
     }
 
     public static void main(String[] arguments) throws Exception {

@@ -37,6 +37,7 @@ pub fn lacking(fixture: &Fixture, instance: &str, topic: &str) -> Vec<String> {
     lacking.map(|one| one["capability"].as_str().unwrap().to_owned()).collect()
 }
 
+/// Wait for the copies first: without any, a group has nothing to repeat.
 pub fn wait_synced(fixture: &Fixture, group: &str) {
     wait(&fixture.node, "/v1/links/dr/groups", "the offsets of the group", |groups| {
         let is_synced = |one: &Value| one["name"] == group && one["repeated_messages"] == 0 && one["why"].is_null();

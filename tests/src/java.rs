@@ -20,8 +20,9 @@ use crate::jvm::pool::{self, Lease};
 use crate::ports::{Ports, shared_folder};
 use crate::process::Process;
 
-const SOURCES: [(&str, &str); 17] = [
+const SOURCES: [(&str, &str); 19] = [
     pool::RESIDENT,
+    ("Applications.java", include_str!("../java/Applications.java")),
     ("Arguments.java", include_str!("../java/Arguments.java")),
     ("Bridge.java", include_str!("../java/Bridge.java")),
     ("Closed.java", include_str!("../java/Closed.java")),
@@ -37,6 +38,7 @@ const SOURCES: [(&str, &str); 17] = [
     ("RovingProduce.java", include_str!("../java/RovingProduce.java")),
     ("Select.java", include_str!("../java/Select.java")),
     ("Send.java", include_str!("../java/Send.java")),
+    ("Services.java", include_str!("../java/Services.java")),
     ("Usage.java", include_str!("../java/Usage.java")),
 ];
 
@@ -297,7 +299,7 @@ fn programs() -> PathBuf {
     once(&folder, || {
         let output =
             Command::new("jar").args(["--create", "--file"]).arg(&jar).arg("-C").arg(&classes).arg(".").output();
-        let output = output.unwrap_or_else(|error| panic!("cannot start `jar`: {error}. Install a JDK 17."));
+        let output = output.unwrap_or_else(|error| panic!("cannot start `jar`: {error}. Install a JDK 25."));
         assert!(output.status.success(), "jar failed:\n{}", String::from_utf8_lossy(&output.stderr));
         // Ends with 1 because nothing listens there, and has loaded most classes by then. A JVM crashes with half an
         // archive, so it gets its name when it is whole.
@@ -337,7 +339,7 @@ pub(crate) fn compiled(name: &str, sources: &[(&str, &str)], jars: &Path) -> Pat
             .args(paths)
             .output()
             .unwrap_or_else(|error| {
-                panic!("the tests compile Java programs: cannot start `javac`: {error}. Install a JDK 17.")
+                panic!("the tests compile Java programs: cannot start `javac`: {error}. Install a JDK 25.")
             });
         assert!(output.status.success(), "javac failed:\n{}", String::from_utf8_lossy(&output.stderr));
     });

@@ -15,5 +15,5 @@ pub fn run(arguments: &[&str]) -> Steps {
     let mut program = Command::new("java");
     program.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp"]);
     program.arg(format!("{}:{}/*", classes.display(), jars.display())).arg("EventStreaming").args(arguments);
-    steps(&finished(&mut program, "a JDK 17"))
+    steps(&finished(&mut program, "a JDK 25"))
 }

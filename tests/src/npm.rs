@@ -9,7 +9,7 @@ use crate::brokers::{cache, once};
 use crate::checker::hex_digest;
 use crate::python::finished;
 
-pub(crate) const NODE_JS: &str = "Node.js 20 and npm";
+pub(crate) const NODE_JS: &str = "Node.js 26 and npm";
 
 /// The command for a program below `tests/`, with the packages of a `package.json`.
 pub(crate) fn command(packages: &str, program: &str) -> Command {

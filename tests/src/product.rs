@@ -12,20 +12,22 @@ use crate::process::Process;
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Path of the `causeway` binary: `$CAUSEWAY_BINARY`, else beside the folder of the running test.
+/// The folder `target/PROFILE` of the running program. Tests are in `build` below it.
+pub fn profile_folder() -> PathBuf {
+    let program = std::env::current_exe().unwrap();
+    // target/PROFILE/build/PACKAGE/HASH/out/TEST
+    let build = program.ancestors().nth(4).filter(|folder| folder.ends_with("build"));
+    build.unwrap_or(&program).parent().expect("a program lies in a folder").to_owned()
+}
+
+/// Path of the `causeway` binary: `$CAUSEWAY_BINARY`, else that of the running test's profile.
 pub fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("CAUSEWAY_BINARY") {
         return PathBuf::from(path);
     }
-    // Tests are in target/<profile>/deps, binaries in target/<profile>.
-    let test = std::env::current_exe().unwrap();
-    let found = test.ancestors().skip(1).take(2).map(|folder| folder.join("causeway")).find(|path| path.is_file());
-    found.unwrap_or_else(|| {
-        panic!(
-            "no causeway binary near {}: build it with `cargo build -p causeway` (same profile and target folder)",
-            test.display()
-        )
-    })
+    let binary = profile_folder().join("causeway");
+    assert!(binary.is_file(), "{} is missing: build it with `cargo build -p causeway`", binary.display());
+    binary
 }
 
 /// A node as a process. Dropping it kills it.

@@ -14,7 +14,7 @@ use crate::checker::hex_digest;
 use crate::process::Process;
 
 const SDK: &str = include_str!("../python/requirements.txt");
-const PYTHON: &str = "Python 3";
+const PYTHON: &str = "Python 3.15";
 
 const TOOLS: &str = include_str!("../python/tools.txt");
 
@@ -28,8 +28,7 @@ pub fn run(program: &str, arguments: &[&str]) -> Steps {
 
 /// The same with other packages than Alibaba Cloud's SDK.
 pub fn run_with(packages: &str, program: &str, arguments: &[&str]) -> Steps {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(program);
-    steps(&finished(Command::new(environment(packages).join("bin/python")).arg(path).args(arguments), PYTHON))
+    steps(&finished(command(program, packages).args(arguments), PYTHON))
 }
 
 /// Finds the steps in the output of a program.
@@ -47,10 +46,16 @@ pub fn tool(name: &str, arguments: &[&str]) -> String {
 
 /// Starts a program in the background, with its packages. Its output goes to `log`.
 pub(crate) fn start(program: &str, packages: &str, arguments: &[&str], log: &Path) -> Process {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(program);
-    let mut command = Command::new(environment(packages).join("bin/python"));
-    command.arg("-u").arg(path).args(arguments);
+    let mut command = command(program, packages);
+    command.args(arguments);
     Process::start(program, command, log)
+}
+
+/// Command of a program with its packages, without arguments.
+pub(crate) fn command(program: &str, packages: &str) -> Command {
+    let mut command = Command::new(environment(packages).join("bin/python"));
+    command.args(["-u", "-B"]).arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(program));
+    command
 }
 
 fn environment(wanted: &str) -> PathBuf {

@@ -145,7 +145,9 @@ fn socket_of(client: &TcpStream) -> Option<String> {
         [client.peer_addr().ok()?, client.local_addr().ok()?].map(|end| format!(":{:04X}", end.port()));
     // A reading can miss a socket while others come and go.
     (0..3).find_map(|_| {
-        fs::read_to_string("/proc/net/tcp").unwrap().lines().find_map(|line| {
+        // Java opens sockets of IPv6 also to addresses of IPv4.
+        let tables = ["tcp", "tcp6"].map(|table| fs::read_to_string(format!("/proc/net/{table}")).unwrap_or_default());
+        tables.iter().flat_map(|table| table.lines()).find_map(|line| {
             let columns = Vec::from_iter(line.split_whitespace());
             (columns[1].ends_with(&theirs) && columns[2].ends_with(&ours)).then(|| format!("socket:[{}]", columns[9]))
         })

@@ -20,7 +20,7 @@ pub fn verdicts(cases: &str) -> String {
     program.arg(format!("-Duser.home={}", scratch.path().display()));
     program.arg("-cp").arg(format!("{}:{}/*", classes.display(), jars.display())).arg("Selector");
     let output = program.stdin(Stdio::from(fs::File::open(input).unwrap())).output();
-    let output = output.unwrap_or_else(|error| panic!("cannot start `java`: {error}. Install a JDK 17."));
+    let output = output.unwrap_or_else(|error| panic!("cannot start `java`: {error}. Install a JDK 25."));
     assert!(output.status.success(), "Selector failed:\n{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }

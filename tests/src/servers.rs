@@ -4,6 +4,7 @@
 //! Most have the user [`USER`] with [`PASSWORD`], and speak TLS as well, with the certificate of [`Server::tls`].
 
 mod databases;
+mod debezium;
 mod kafka;
 mod proxies;
 mod rabbitmq;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 pub use self::databases::{Mariadb, Postgresql, Redis};
+pub use self::debezium::Debezium;
 pub use self::kafka::{Kafka, KafkaRecord};
 pub use self::proxies::{keycloak, nginx, tinyproxy};
 pub use self::rabbitmq::Rabbitmq;

@@ -28,7 +28,7 @@ fn run(part: &str, access: &Access, topic: &str, messages: usize, collector: &Co
     program.arg("-cp").arg(format!("{}:{}/*", classes.display(), jars.display())).args(["Traced", part]);
     program.args([&access.name_server_list(), topic, &messages.to_string(), &collector.endpoint()]);
     let output = program.stdin(Stdio::null()).output();
-    let output = output.unwrap_or_else(|error| panic!("cannot start `java`: {error}. Install a JDK 17."));
+    let output = output.unwrap_or_else(|error| panic!("cannot start `java`: {error}. Install a JDK 25."));
     let [printed, errors] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(output.status.success(), "Traced failed:\n{printed}\n{errors}");
 }

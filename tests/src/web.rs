@@ -172,7 +172,7 @@ impl Drop for Web {
 fn server_config(files: &TlsFiles) -> Arc<ServerConfig> {
     let certificate = CertificateDer::from_pem_file(&files.server_certificate).unwrap();
     let key = PrivateKeyDer::from_pem_file(&files.server_key).unwrap();
-    let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(causeway_host::crypto_provider());
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     Arc::new(builder.with_single_cert(vec![certificate], key).unwrap())
 }

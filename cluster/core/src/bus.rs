@@ -29,9 +29,9 @@ pub use self::reader::{
 };
 pub use self::spec::{
     BusSpec, BusSpecExtensions, ConnectionSpec, ConnectionSpecExtensions, DeadLetters, DestinationSpec,
-    DestinationSpecExtensions, KafkaSource, Origin, Parameter, RocketmqSource, RuleSpec, RuleSpecExtensions,
-    ScheduleSource, SecretSpec, SecretSpecExtensions, Setting, SourceSpec, SourceSpecExtensions, TargetSpec,
-    TargetSpecExtensions, WebhookSource, same_key,
+    DestinationSpecExtensions, KafkaSource, Origin, Parameter, ReadOptions, RocketmqSource, RuleSpec,
+    RuleSpecExtensions, ScheduleSource, SecretSpec, SecretSpecExtensions, Setting, SourceSpec, SourceSpecExtensions,
+    TargetSpec, TargetSpecExtensions, WebhookSource, same_key,
 };
 
 /// Name of the bus that EventBridge's clients expect to exist. Buses that they create go to its instance.

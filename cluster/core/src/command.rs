@@ -37,7 +37,7 @@
 //! | 7 | progress of a long step: `ReportProgress`; protection after a loss: `Recovery` |
 //! | 7 | specs and records end in tagged extensions |
 //! | 8 | topics change their link: `MoveTopics`; `FollowTopic` takes over a stream that another link has excluded |
-//! | 8 | operations that end: `WithDeadline`, `Operation`; deleted topics and retired brokers: `Chore` |
+//! | 8 | operations that end: `WithDeadline`, `Operation`; deleted topics, retired brokers, records of moves: `Chore` |
 //! | 8 | links of a site are checked again: `Site(Block)` |
 
 mod build;

@@ -5,6 +5,7 @@
 //! the link, so that both always match. Otherwise it is a stream like any other, with checkpoints and faults.
 
 mod chores;
+pub mod moves;
 mod recovery;
 mod roles;
 mod topic_move;
@@ -387,6 +388,8 @@ extensions! {
         824 => uncopied_before_refill: SharedMap<(Endpoint, QueueId), i64>,
         /// True if the last refill began before the decision that follows a failover.
         825 => refilled_undecided: bool,
+        /// Its latest moves, oldest first.
+        826 => moves: Vec<Arc<moves::MoveRecord>>,
     }
 }
 

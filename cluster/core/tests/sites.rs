@@ -382,9 +382,16 @@ fn a_fence_is_remembered_until_the_last_broker_is_open() {
 #[test]
 fn an_abort_in_a_log_of_version_7_is_applied_as_it_was() {
     let mut replica = Replica::new();
-    replica.by_hand("a", Switchover);
-    let (before, command) = (replica.link("a").extensions.clone(), Command::AbortOperation { link: name("a") });
-    let abort = Envelope { version: 7, request: 0, at: Timestamp(0), command };
+    let (before, to) = (replica.link("a").extensions.clone(), replica.link("a").standby().clone());
+    let (link, kind, fenced) = (name("a"), Switchover, Default::default());
+    let begin = Command::BeginOperation { link, kind, to, route_seconds: 0, lost_seconds: None, fenced };
+    let [begin, abort] = [begin, Command::AbortOperation { link: name("a") }].map(|command| Envelope {
+        version: 7,
+        request: 0,
+        at: Timestamp(0),
+        command,
+    });
+    assert!(matches!(replica.state.apply(97, &begin), Outcome::Changed(_)));
     assert!(matches!(replica.state.apply(98, &abort), Outcome::Changed(_)));
     assert!(matches!(replica.state.apply(99, &abort), Outcome::Refused(_)));
     assert_eq!(replica.link("a").extensions, before);

@@ -13,7 +13,7 @@ use causeway_core::name::Name;
 use causeway_host::Socket;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
@@ -142,7 +142,7 @@ fn certificate_info(shown: Option<&[CertificateDer<'_>]>) -> Result<CertificateI
 
 impl Active {
     fn load(files: &TlsFiles, name: &Name) -> Result<Self, TlsFileError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = causeway_host::crypto_provider();
         let problem = |problem| TlsFileError::Certificate { path: files.chain.clone(), problem };
         let (roots, authorities) = authorities(files)?;
         let chain = certificates(&files.chain)?;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use causeway_cluster::transport::{Identity, PROTOCOL};
 use causeway_core::codec;
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -103,7 +102,7 @@ pub(crate) async fn tls_client(
     trusted: &Authority,
     shown: Option<&Issued>,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = causeway_host::crypto_provider();
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(trusted), Arc::clone(&provider)).build().unwrap();
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let builder = builder.with_webpki_verifier(verifier);
@@ -119,7 +118,7 @@ pub(crate) async fn tls_client(
 /// Starts a TLS server with the certificate `shown`, which requires no client certificate. Returns its address.
 pub(crate) async fn tls_server(shown: &Issued) -> String {
     let (chain, key) = pair(shown);
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(causeway_host::crypto_provider());
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let acceptor = TlsAcceptor::from(Arc::new(builder.with_single_cert(chain, key).unwrap()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -59,8 +59,9 @@ class Kubelet:
         (work / "nsswitch.conf").write_text("hosts: files\n")
         text = (HERE.parents[1] / "Containerfile").read_text()
         self.entrypoint = json.loads(re.search(r"^ENTRYPOINT (.*)", text, re.MULTILINE)[1])
-        # The binary of a test build needs its libraries.
+        # The binary of a test build needs its libraries. The loader finds some only through its cache.
         libraries = re.findall(r"(/\S+) \(", subprocess.run(["ldd", binary], capture_output=True, text=True).stdout)
+        libraries.append("/etc/ld.so.cache")
         self.image = [(str(binary), self.entrypoint[0], True), *((path, path, True) for path in libraries)]
         self.image += [(str(work / "nsswitch.conf"), "/etc/nsswitch.conf", True)]
         self.image += [(f"/dev/{name}", f"/dev/{name}", False) for name in ("null", "urandom")]

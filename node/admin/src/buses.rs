@@ -15,13 +15,14 @@ use causeway_api::ChangePlan;
 use causeway_api::bus::{AllowList, Decide, ObjectView, ReaderStatus};
 use causeway_api::change::{ChangeQuery, List, ListQuery, ObjectPlan};
 use causeway_bus::settings::Checker;
-use causeway_bus::status;
+use causeway_bus::{status, warnings};
 use causeway_core::bus::{BusCommand, BusRefusal, Decision, Object, ObjectId, ReaderId, Skip};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::outcome::Refusal;
 use causeway_core::state::State;
 use causeway_core::user::Role;
+use futures::future::join;
 use serde_json::Value;
 
 use self::objects::{Noun, invalid, store};
@@ -115,6 +116,7 @@ fn shown(site: &AppState, who: &Identity, view: &State, id: &ObjectId) -> Result
             .map(|status| seen_by(who, status))
             .collect(),
         webhook_path: site.context.buses.webhook_path(&object).filter(|_| who.role >= Role::Operator),
+        warnings: warnings::of(&object),
     })
 }
 
@@ -155,7 +157,9 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
         }
         let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
         effects.extend(hosted::missing_topics(instances, &view, &object).await);
-        let tests = targets::test_changed(site, &object).await;
+        effects.extend(warnings::of(&object));
+        let (tests, preview) = join(targets::test_changed(site, &object), targets::preview(site, who, &object)).await;
+        effects.extend(preview);
         let failed_tests = tests.iter().filter(|(failed, _)| *failed).map(|(_, text)| text.clone()).collect();
         effects.extend(tests.into_iter().map(|(_, text)| text));
         return Ok(json(&ObjectPlan { dry_run, effects, failed_tests }));
@@ -218,8 +222,12 @@ async fn decide(
         (false, false) => "retries",
     };
     let offsets = || format!("offsets {} to {} of {}", stop.from, stop.until.saturating_sub(1), at.queue);
-    let effects = vec![format!("{reader} {effect} {}", stop.event.map_or_else(offsets, |id| format!("event {id:?}")))];
-    site.bus_view(&who).check_decision(&reader, &at)?;
+    let mut effects =
+        vec![format!("{reader} {effect} {}", stop.event.map_or_else(offsets, |id| format!("event {id:?}")))];
+    let view = site.bus_view(&who);
+    view.check_decision(&reader, &at)?;
+    effects
+        .extend(view.kept_when_skipped(&reader).filter(|_| skip).map(|_| "the event becomes a dead letter".to_owned()));
     if !dry_run {
         let decision = if skip { Decision::Skip } else { Decision::Retry };
         site.change(&who, Command::Bus(BusCommand::Decide { reader, at, decision })).await?;

@@ -58,6 +58,8 @@ fn check(name: &str, example: &str) -> Result<(), String> {
         "SitePreview" => same::<causeway_api::site::SitePreview>(example),
         "GroupView" => same::<GroupView>(example),
         "Readiness" => same::<Readiness>(example),
+        "TranslateOffsets" => same::<causeway_api::own_offsets::TranslateOffsets>(example),
+        "MoveList" => same::<causeway_api::moves::MoveList>(example),
         "ClientList" => same::<causeway_api::clients::ClientList>(example),
         "MovePlan" => same::<causeway_api::operation::MovePlan>(example),
         "Exposure" => same::<Exposure>(example),
@@ -102,7 +104,7 @@ fn every_example_is_its_type() {
         assert_eq!(check(name, example), Ok(()), "{name}");
         seen.insert(name);
     }
-    assert_eq!(seen.len(), 51, "{seen:?}");
+    assert_eq!(seen.len(), 53, "{seen:?}");
     assert!(!PAGE.contains("```json\n"), "a block without a type is not checked");
 }
 
@@ -175,6 +177,7 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
         include_str!("users/session.rs"),
         include_str!("messages.rs"),
         include_str!("migrations.rs"),
+        include_str!("links/own_offsets.rs"),
         include_str!("links/recovery.rs"),
         include_str!("links/topic_move.rs"),
         include_str!("overview.rs"),

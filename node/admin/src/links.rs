@@ -6,6 +6,7 @@ pub mod drills;
 pub mod exposure;
 pub mod groups;
 pub mod operations;
+mod own_offsets;
 pub(crate) mod readiness;
 mod recovery;
 pub(crate) mod rights;
@@ -56,6 +57,7 @@ pub(crate) fn routes(config: &mut web::ServiceConfig) {
     let one = "/v1/links/{name:[^/:]+}";
     config
         .configure(recovery::routes)
+        .configure(own_offsets::routes)
         .configure(topic_move::routes)
         .service(routing::resource("/v1/links").route(web::get().to(list)).route(web::post().to(create)))
         .service(routing::resource(&format!("{one}:pause")).route(web::post().to(pause)))

@@ -3,7 +3,6 @@
 //! All clients share one survey of the streams. Each only selects its page from it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -62,9 +61,11 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
         site,
         query,
     };
-    let events = futures::stream::unfold(watcher, |mut watcher| async move {
-        Some((Ok::<_, Infallible>(watcher.next().await?), watcher))
-    });
+    let events =
+        futures::stream::unfold(
+            watcher,
+            |mut watcher| async move { Some((Ok::<_, !>(watcher.next().await?), watcher)) },
+        );
     // Disables buffering in proxies, which would delay events.
     Ok(HttpResponse::Ok()
         .insert_header(("X-Accel-Buffering", "no"))
@@ -241,7 +242,7 @@ fn totals(rows: &[&Row]) -> Totals {
         *totals.states.entry(state).or_default() += 1;
         totals.copied_messages = totals.copied_messages.saturating_add(status.figures.copied_messages);
         totals.failed_messages = totals.failed_messages.saturating_add(failed(status));
-        active.extend(Some(&status.figures).filter(|_| state != ShownState::Paused));
+        active.extend((state != ShownState::Paused).then_some(&status.figures));
     }
     if !active.is_empty() {
         totals.copied_messages_per_second = total_rate(active.iter().copied());

@@ -111,6 +111,9 @@ pub struct ObjectView<T> {
     pub status: Vec<ReaderStatus>,
     /// Path and token of a webhook source, for users who may put events.
     pub webhook_path: Option<String>,
+    /// Settings that cannot do what they seem to, one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// State of a target, or of a source that reads.

@@ -77,7 +77,7 @@ pub struct TargetSettings {
     /// Gets the events that could not be delivered, as they came.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<DeadLetterSettings>,
-    /// Requests in flight; 1 when left out, which keeps the order.
+    /// Most requests in flight; 1 when left out. With more, the events of each key stay in order.
     #[serde(default = "one")]
     pub concurrency: u32,
     /// At most so many events a second; no limit when left out.

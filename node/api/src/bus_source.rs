@@ -51,6 +51,24 @@ pub struct RocketmqSourceSettings {
     /// Form of `data.body`. Left out: JSON where the body is a JSON object or array, else text, else base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_format: Option<BodyFormat>,
+    /// Encoding of bodies, such as `GBK`; UTF-8 when left out. Events have them in UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub charset: Option<String>,
+    /// A consumer group. A new source begins at its offsets, and at `start` where it has none. They are not changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// An SQL92 condition on properties, as consumers write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sql: Option<String>,
+}
+
+impl RocketmqSourceSettings {
+    /// One with all defaults.
+    #[must_use]
+    pub fn new(instance: String, topic: String) -> Self {
+        let (body_format, charset, group, sql) = Default::default();
+        Self { instance, topic, tag: every_tag(), start: latest(), body_format, charset, group, sql }
+    }
 }
 
 /// A Kafka topic as a source.
@@ -65,6 +83,27 @@ pub struct KafkaSourceSettings {
     /// `"latest"`, `"earliest"` or a time; `"latest"` when left out. Counts only when the topic is new to the source.
     #[serde(default = "latest", deserialize_with = "crate::typed::start")]
     pub start: StartPosition,
+    /// Form of `data.value`. Left out: JSON where the value is a JSON object or array, else text, else base64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body_format: Option<BodyFormat>,
+    /// Encoding of bodies, such as `GBK`; UTF-8 when left out. Events have them in UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub charset: Option<String>,
+    /// A consumer group. A new source begins at its offsets, and at `start` where it has none. They are not changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// In an event stream: the attribute `aliyunregionid` of its events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+}
+
+impl KafkaSourceSettings {
+    /// One with all defaults.
+    #[must_use]
+    pub fn new(connection: String, topic: String) -> Self {
+        let (body_format, charset, group, region) = Default::default();
+        Self { connection, topic, start: latest(), body_format, charset, group, region }
+    }
 }
 
 /// Requests that a webhook accepts. An empty list accepts all.

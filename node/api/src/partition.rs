@@ -116,6 +116,9 @@ pub struct PartitionFiguresView {
     /// The node that reads for the owner; none where the owner reads the source itself.
     #[serde(default)]
     pub relay: Option<NodeId>,
+    /// True for a quiet queue of a standby that is only checked every 20 s. Its lag is that of the last check.
+    #[serde(default)]
+    pub dormant: bool,
     /// The next source offset to read.
     pub source_next: Option<i64>,
     /// One past the newest source message, as last seen; none while the source, or who reads it, does not answer.

@@ -64,9 +64,11 @@ pub struct Stamp {
 
 impl Stamp {
     /// For events that pass no bus.
-    pub(crate) fn of_stream(now: Timestamp) -> Self {
+    pub(crate) fn of_stream(region: &str, now: Timestamp) -> Self {
         let now = quoted(&rfc3339(now.0).unwrap_or_default());
-        Self { members: format!("\"aliyunpublishtime\":{now}"), now }
+        let mut members = format!("\"aliyunpublishtime\":{now}");
+        members.extend((!region.is_empty()).then(|| format!(",\"aliyunregionid\":{}", quoted(region))));
+        Self { members, now }
     }
 
     pub(crate) fn new(bus: &Name, Account { region, id }: &Account, sender: Option<IpAddr>, now: Timestamp) -> Self {
@@ -90,7 +92,7 @@ pub struct NewEvent {
     /// Hash of its order key.
     pub(crate) hash: u64,
     pub(crate) text: Bytes,
-    /// Set if it has no body and stands for an event that cannot be carried. Targets give it up for this reason.
+    /// Set if its body cannot be read, or was too large to be carried. Targets give it up for this reason.
     pub(crate) refused: Option<String>,
 }
 

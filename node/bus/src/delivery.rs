@@ -1,12 +1,12 @@
 //! Runs a target: reads each queue of its bus, selects events by the rule's pattern, and delivers them in batches.
 //!
-//! A position advances over a batch when all earlier batches of its queue are done. With a concurrency of 1 a queue has
-//! one batch at a time, which keeps its order.
+//! A position advances over an event when all earlier ones of its queue are done. `order` says which events wait for
+//! each other, and `backlog` which may be sent next.
 
 mod attempts;
+mod backlog;
+mod order;
 
-use std::collections::VecDeque;
-use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,19 +20,23 @@ use causeway_core::provenance::REASON_PROPERTY;
 use causeway_replication::read::cursor::behind;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::record::Record;
+use causeway_rules::json::Step;
 use causeway_rules::pattern::Pattern;
-use causeway_runtime::readers::feed::Page;
 use causeway_runtime::readers::queue::{self, Part, QueueReader};
 use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
 use causeway_runtime::readers::topic::follow;
 use causeway_targets::Event;
 use futures::future::join_all;
-use futures::stream::{FuturesOrdered, unfold};
+use futures::stream::{FuturesUnordered, poll_fn, unfold};
 use futures::{FutureExt as _, Stream, StreamExt as _};
-use tokio::sync::Semaphore;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
-use crate::cloud_event::NewEvent;
+use self::backlog::{Backlog, Batch, Content, Line, Passed};
+use self::order::Order;
+use crate::made::Made;
 use crate::open;
+use crate::requests::Requests;
 use crate::sender::Sender;
 use crate::trace::Recorder;
 use crate::writer::Writer;
@@ -40,8 +44,6 @@ use crate::writer::Writer;
 /// Bytes that one queue reads ahead: usually, and while the node is short of memory.
 const QUEUE_BYTES: usize = 2 << 20;
 const FEW_BYTES: usize = 64 << 10;
-/// Memory of an entry besides its event, in bytes.
-const ENTRY_BYTES: usize = 128;
 /// Batches of a queue that may be begun for each request in flight. The others go on while some wait for a retry.
 const BATCHES_PER_REQUEST: usize = 32;
 /// Interval at which secrets in files are read again.
@@ -54,45 +56,28 @@ pub(crate) struct Delivery<'r> {
     spec: &'r TargetSpec,
     pattern: Pattern,
     sender: Sender,
-    requests: Semaphore,
+    order: Order,
+    requests: Requests,
     /// None if deliveries are not recorded.
     recorder: Option<Recorder>,
 }
 
-/// One step in a queue.
-struct Entry {
-    content: Content,
-    bytes: usize,
-    after: Position,
-    /// Keeps the page of an event in the node's budget.
-    page: Option<Arc<Page>>,
-}
-
-impl Entry {
-    fn new(content: Content, after: Position) -> Self {
-        Self { content, bytes: 0, after, page: None }
-    }
-}
+type Entry = backlog::Entry<Pending>;
 
 /// An event, or its text and the reason why it is none.
 type Parsed = Result<Event, (Bytes, String)>;
-
-enum Content {
-    /// Messages that the pattern left out, if any.
-    Filtered(u64),
-    Missing(Range<i64>),
-    Event(Pending),
-}
 
 /// A message that has to be delivered.
 struct Pending {
     offset: i64,
     event: Parsed,
-    /// Set if the event stands for one that its bus could not store.
+    /// Set if its body cannot be read, or its bus could not store that.
     refused: Option<String>,
     /// Queue and offset of the original, if the message is a copy.
     original: Option<(String, i64)>,
     retries: u32,
+    /// Time of its first failure.
+    failed_at: Option<Instant>,
 }
 
 impl Pending {
@@ -139,9 +124,10 @@ impl<'r> Delivery<'r> {
             }
         };
         run.clear(WHOLE);
-        let requests = Semaphore::new(usize::try_from(spec.concurrency.max(1)).unwrap_or(1));
         let sender = Sender::new(opened, spec.events_per_second);
-        Ok(Self { run, writer, spec, pattern, sender, requests, recorder: None })
+        let order = Order::of(spec, &sender.opened);
+        let requests = Requests::new(most_requests(spec), matches!(order, Order::Key { .. }));
+        Ok(Self { run, writer, spec, pattern, sender, order, requests, recorder: None })
     }
 
     /// Records the attempts, if the bus asks for that.
@@ -171,24 +157,30 @@ impl<'r> Delivery<'r> {
         Ok(())
     }
 
-    /// Delivers what a source has read in one queue: a gap, or events with their offsets.
-    pub(crate) async fn deliver_made(
-        &self,
-        queue: &str,
-        missing: Option<Range<i64>>,
-        events: Vec<(i64, NewEvent)>,
-        after: Position,
-    ) -> Result<(), Ended> {
-        let made = events.into_iter().map(|(offset, event)| {
-            let parsed = Event::read(&event.text).map_err(|why| (event.text.clone(), why));
-            let pending =
-                self.matching(offset, &parsed, None).map(|pending| Pending { refused: event.refused, ..pending });
-            Entry::new(pending.map_or(Content::Filtered(1), Content::Event), Position::at(offset + 1))
-        });
-        let entries = made.chain([Entry::new(missing.map_or(Content::Filtered(0), Content::Missing), after)]).collect();
+    /// Delivers what a source reads in one queue, until the channel is closed and empty.
+    pub(crate) async fn deliver_made(&self, queue: &str, mut made: mpsc::Receiver<Made>) {
         let lane = Lane { name: queue.to_owned(), queue: queue.to_owned(), replay: None };
-        self.deliver_queue(futures::stream::iter([entries]), &lane).await;
-        self.run.may_send()
+        self.deliver_queue(poll_fn(|context| made.poll_recv(context)).map(|made| self.entries_of(made)), &lane).await;
+    }
+
+    fn entries_of(&self, Made { missing, events, filtered, after, share }: Made) -> Vec<Entry> {
+        let gap = missing.map(|offsets| Entry::new(Content::Missing(offsets.clone()), Position::at(offsets.end)));
+        let events = events.into_iter().map(|(offset, event)| {
+            let parsed = Event::read(&event.text).map_err(|why| (event.text.clone(), why));
+            let pending = self.matching(offset, parsed, event.refused, None);
+            Entry::new(self.content(pending), Position::at(offset + 1))
+        });
+        let mut entries = Vec::from_iter(gap.into_iter().chain(events));
+        if let Some((last, share)) = last_event(&mut entries).zip(share) {
+            last.bytes = share.bytes();
+            last.memory = Some(Arc::new(share));
+        }
+        entries.push(Entry::new(Content::Filtered(filtered), after));
+        entries
+    }
+
+    fn content(&self, pending: Option<Pending>) -> Content<Pending> {
+        pending.map_or(Content::Filtered(1), |event| Content::Event(self.order.line(event.event.as_ref().ok()), event))
     }
 
     /// Ends the run when a secret has another value, so that the next run uses it. Never returns.
@@ -204,33 +196,64 @@ impl<'r> Delivery<'r> {
     }
 
     async fn deliver_queue(&self, pages: impl Stream<Item = Vec<Entry>>, lane: &Lane) {
-        let (mut pages, mut waiting, mut begun, mut held) = (pin!(pages), VecDeque::new(), FuturesOrdered::new(), 0);
-        let limit = || if self.run.feeds.budget.is_scarce() { FEW_BYTES } else { QUEUE_BYTES };
-        let window = match usize::try_from(self.spec.concurrency) {
-            Ok(several @ 2..) => several * BATCHES_PER_REQUEST,
-            _ => 1,
-        };
-        let mut has_pages = true;
+        // For the first events of batches that wait. It holds no more than the backlog does.
+        let (partly_done, mut first_parts) = mpsc::unbounded_channel();
+        let (mut pages, mut backlog, mut begun) = (pin!(pages), Backlog::new(), FuturesUnordered::new());
+        let (size, window) = (self.sender.opened.batch_size, most_requests(self.spec) * BATCHES_PER_REQUEST);
+        let (mut has_pages, mut unfinished) = (true, None);
         loop {
-            while begun.len() < window && !waiting.is_empty() && self.run.may_send().is_ok() {
-                begun.push_back(self.deliver_batch(lane, self.take_batch(&mut waiting)));
+            self.advance(lane, backlog.pass());
+            if let Some(unfinished) = unfinished.take_if(|_| backlog.has_ended()) {
+                return self.end_at(lane, unfinished);
             }
+            let limit = if self.run.feeds.budget.is_scarce() { FEW_BYTES } else { QUEUE_BYTES };
+            let reads = has_pages && unfinished.is_none() && backlog.bytes() < limit;
+            // A batch does not wait for events that cannot come.
+            let linger = if reads { self.sender.opened.linger } else { Duration::ZERO };
+            let may_begin = |begun: usize| begun < window && self.run.may_send().is_ok();
+            while may_begin(begun.len())
+                && let Some(batch) = backlog.take(size, linger)
+            {
+                begun.push(self.deliver_batch(lane, batch, &partly_done));
+            }
+            let due = (!linger.is_zero() && may_begin(begun.len())).then(|| backlog.due_at(size, linger)).flatten();
             tokio::select! {
                 biased;
-                Some((bytes, result)) = begun.next() => {
-                    held -= bytes;
-                    match result {
-                        Ok(after) => self.run.advance(&lane.name, after),
-                        Err(unfinished) => return self.end_at(lane, unfinished),
+                Some((line, done, failure)) = begun.next() => {
+                    backlog.finish(line, &done);
+                    if let Some((_, failure)) = failure.filter(|(number, _)| backlog.end_before(*number)) {
+                        unfinished = Some(failure);
                     }
                 }
-                page = pages.next(), if has_pages && held < limit() => match page {
-                    Some(page) => held += page.into_iter().map(|entry| push(&mut waiting, entry)).sum::<usize>(),
+                Some(done) = first_parts.recv(), if !begun.is_empty() => backlog.set_done(&done),
+                page = pages.next(), if reads => match page {
+                    Some(page) => unfinished = self.append(&mut backlog, page),
                     None => has_pages = false,
                 },
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 else => return,
             }
         }
+    }
+
+    /// Returns the first gap, if the target has to stop there.
+    fn append(&self, backlog: &mut Backlog<Pending>, page: Vec<Entry>) -> Option<Unfinished> {
+        for entry in page {
+            if let (Content::Missing(offsets), ErrorsTolerance::None) = (&entry.content, self.spec.errors_tolerance) {
+                backlog.end_before(backlog.next_number());
+                let why = format!("{} events were gone before they were read", offsets.end - offsets.start);
+                return Some(Unfinished { offset: offsets.start, stop: Some((offsets.end, None, why)) });
+            }
+            backlog.push(entry);
+        }
+        None
+    }
+
+    fn advance(&self, lane: &Lane, passed: Option<Passed>) {
+        let Some(Passed { after, filtered, missing }) = passed else { return };
+        missing.iter().for_each(|offsets| self.run.note_missing(&lane.name, offsets));
+        self.run.count(|counts| counts.filtered += filtered);
+        self.run.advance(&lane.name, after);
     }
 
     fn end_at(&self, lane: &Lane, Unfinished { offset, stop }: Unfinished) {
@@ -257,86 +280,62 @@ impl<'r> Delivery<'r> {
             .and_then(|page| page.parsed(|records| records.iter().map(parse).collect::<Vec<Parsed>>()));
         let entries = part.records().map(|(index, record)| {
             let parsed = shared.and_then(|shared| shared.get(index).cloned()).unwrap_or_else(|| parse(record));
-            let pending = self.matching(record.queue_offset, &parsed, replay).map(|pending| Pending {
-                refused: record.property(REASON_PROPERTY).map(|why| String::from_utf8_lossy(why).into_owned()),
-                original: crate::trace::original_of(record),
-                ..pending
-            });
-            Entry::new(pending.map_or(Content::Filtered(1), Content::Event), behind(record))
+            let refused = record.property(REASON_PROPERTY).map(|why| String::from_utf8_lossy(why).into_owned());
+            let pending = self.matching(record.queue_offset, parsed, refused, replay);
+            let pending = pending.map(|pending| Pending { original: crate::trace::original_of(record), ..pending });
+            Entry::new(self.content(pending), behind(record))
         });
         let mut entries: Vec<Entry> = entries.collect();
-        if let Some((last, page)) =
-            entries.iter_mut().rfind(|entry| matches!(entry.content, Content::Event(_))).zip(part.page.as_ref())
-        {
-            (last.bytes, last.page) = (page.bytes, Some(Arc::clone(page)));
+        if let Some((last, page)) = last_event(&mut entries).zip(part.page.clone()) {
+            last.bytes = page.bytes;
+            last.memory = Some(page);
         }
         entries.push(Entry::new(part.missing.clone().map_or(Content::Filtered(0), Content::Missing), part.after));
         entries
     }
 
-    /// None if the pattern leaves the event out.
-    fn matching(&self, offset: i64, parsed: &Parsed, replay: Option<u64>) -> Option<Pending> {
-        let tested = parsed.clone().and_then(|event| {
+    /// None if the pattern leaves the event out. The body of a refused one is unknown, so it decides nothing.
+    fn matching(&self, offset: i64, parsed: Parsed, refused: Option<String>, replay: Option<u64>) -> Option<Pending> {
+        let is_known = |path: &[Step]| !matches!(path.get(1).and_then(Step::member), Some("body" | "value"));
+        let tested = parsed.and_then(|event| {
             let event = if let Some(number) = replay { event.replayed(number) } else { event };
             let failed = |error: String| (Bytes::copy_from_slice(event.text().as_bytes()), error);
-            Ok(self.pattern.matches(&event).map_err(|error| failed(error.to_string()))?.then_some(event))
+            let matches = match refused {
+                Some(_) => self.pattern.may_match(&event, is_known),
+                None => self.pattern.matches(&event).map_err(|error| failed(error.to_string()))?,
+            };
+            Ok(matches.then_some(event))
         });
-        Some(Pending { offset, event: tested.transpose()?, refused: None, original: None, retries: 0 })
+        Some(Pending { offset, event: tested.transpose()?, refused, original: None, retries: 0, failed_at: None })
     }
 
-    /// Takes entries up to the size of a batch. A gap is a batch of its own.
-    fn take_batch(&self, waiting: &mut VecDeque<Entry>) -> Vec<Entry> {
-        let size = self.sender.opened.batch_size;
-        let (mut batch, mut events) = (Vec::new(), 0);
-        while let Some(entry) = waiting.pop_front_if(|entry| match entry.content {
-            Content::Filtered(_) => true,
-            Content::Missing(_) => batch.is_empty(),
-            Content::Event(_) => events < size,
-        }) {
-            let is_gap = matches!(entry.content, Content::Missing(_));
-            events += usize::from(matches!(entry.content, Content::Event(_)));
-            batch.push(entry);
-            if is_gap {
-                break;
-            }
-        }
-        batch
-    }
-
-    /// Returns the bytes that the batch held, and the position behind it.
-    async fn deliver_batch(&self, lane: &Lane, batch: Vec<Entry>) -> (usize, Result<Position, Unfinished>) {
-        let (mut bytes, mut after, mut filtered) = (0, Position::at(0), 0);
-        let (mut pending, mut pages) = (Vec::with_capacity(batch.len()), Vec::new());
-        for entry in batch {
-            pages.extend(entry.page);
-            (bytes, after) = (bytes + entry.bytes, entry.after);
-            match entry.content {
-                Content::Filtered(count) => filtered += count,
-                Content::Event(event) => pending.push(event),
-                Content::Missing(offsets) if self.spec.errors_tolerance == ErrorsTolerance::None => {
-                    let why = format!("{} events were gone before they were read", offsets.end - offsets.start);
-                    return (bytes, Err(Unfinished { offset: offsets.start, stop: Some((offsets.end, None, why)) }));
-                }
-                Content::Missing(offsets) => self.run.note_missing(&lane.name, &offsets),
-            }
-        }
-        let delivered = self.deliver(lane, pending).await;
-        if filtered > 0 && delivered.is_ok() {
-            self.run.count(|counts| counts.filtered += filtered);
-        }
-        (bytes, delivered.map(|()| after))
+    /// Returns the numbers of the entries that are done, and the first one that is not.
+    async fn deliver_batch(
+        &self,
+        lane: &Lane,
+        batch: Batch<Pending>,
+        partly_done: &mpsc::UnboundedSender<Vec<u64>>,
+    ) -> (Line, Vec<u64>, Option<(u64, Unfinished)>) {
+        let Batch { line, mut numbers, events } = batch;
+        let offsets = Vec::from_iter(events.iter().map(|event| event.offset));
+        let mut told = 0;
+        let waits_at = |open| {
+            let done = offsets.partition_point(|offset| *offset < open);
+            let new = numbers.get(std::mem::replace(&mut told, done)..done).filter(|new| !new.is_empty());
+            drop(new.map(|new| partly_done.send(new.to_vec())));
+        };
+        let failure = self.deliver(lane, events, waits_at).await.err().and_then(|unfinished| {
+            let open = numbers.split_off(offsets.partition_point(|offset| *offset < unfinished.offset));
+            Some((*open.first()?, unfinished))
+        });
+        (line, numbers, failure)
     }
 }
 
-/// Appends an entry, and returns the bytes that it adds. Messages that are left out in a row share one.
-fn push(waiting: &mut VecDeque<Entry>, entry: Entry) -> usize {
-    if let (Some(Entry { content: Content::Filtered(before), after, .. }), Content::Filtered(more)) =
-        (waiting.back_mut(), &entry.content)
-    {
-        (*before, *after) = (*before + more, entry.after);
-        return 0;
-    }
-    let bytes = entry.bytes + ENTRY_BYTES;
-    waiting.push_back(Entry { bytes, ..entry });
-    bytes
+fn most_requests(spec: &TargetSpec) -> usize {
+    usize::try_from(spec.concurrency.max(1)).unwrap_or(1)
+}
+
+fn last_event(entries: &mut [Entry]) -> Option<&mut Entry> {
+    entries.iter_mut().rfind(|entry| matches!(entry.content, Content::Event(..)))
 }

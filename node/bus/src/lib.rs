@@ -11,13 +11,17 @@
 //! Reading order: [`cloud_event`] (what is stored), `writer` and [`topics`] (writing), `work` (what a run does),
 //! `delivery` (a target), [`source`], [`trace`], [`dead_letters`], [`settings`] (requests to objects).
 
+mod allowance;
 pub mod cloud_event;
 pub mod credentials;
 pub mod dead_letters;
 mod delivery;
 pub mod history;
+mod made;
 mod open;
 mod pacing;
+mod preview;
+mod requests;
 mod rocketmq_target;
 mod sender;
 pub mod settings;
@@ -27,6 +31,7 @@ pub mod status;
 mod tests;
 pub mod topics;
 pub mod trace;
+pub mod warnings;
 mod work;
 mod writer;
 

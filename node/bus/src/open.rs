@@ -11,6 +11,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
 use causeway_replication::request_error::RequestError;
+use causeway_rules::transform::Expression;
 use causeway_targets::guard::Guard;
 use causeway_targets::kinds::{Driver, Kind};
 use causeway_targets::parameters::{Fault, Parameters, Value};
@@ -19,6 +20,7 @@ use causeway_targets::{Outcome, Target};
 use zeroize::Zeroizing;
 
 use crate::credentials::{PART_PREFIX, Texts};
+use crate::pacing::Retries;
 use crate::writer::Writer;
 use crate::{Buses, rocketmq_target};
 
@@ -29,6 +31,11 @@ pub(crate) struct Opened {
     pub(crate) target: Box<dyn Target>,
     /// Maximum number of events in one attempt.
     pub(crate) batch_size: usize,
+    /// Time for which a batch waits to become full.
+    pub(crate) linger: Duration,
+    /// Makes the key of the events that have to arrive in order.
+    pub(crate) order_by: Option<Expression>,
+    pub(crate) retries: Retries,
     /// Timeout for one attempt, with connecting.
     pub(crate) timeout: Duration,
     /// The secrets that it uses.
@@ -160,7 +167,12 @@ pub(crate) fn not_built(kind: &str) -> Fault {
     Fault::new(ErrorCode::InvalidRequest, "", message)
 }
 
+/// Creates a target to check it.
 pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec) -> Result<Opened, Vec<Fault>> {
+    target_of(writer, catalog, spec, String::new())
+}
+
+fn target_of(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec, owner: String) -> Result<Opened, Vec<Fault>> {
     let kind = Kind::named(&spec.kind).ok_or_else(|| vec![not_built(&spec.kind)])?;
     let mut revealed = Revealed::new(&writer.buses, catalog);
     revealed.add(kind, &spec.parameters);
@@ -194,16 +206,19 @@ pub(crate) fn target(writer: &Arc<Writer>, catalog: &Catalog, spec: &TargetSpec)
         let limits = Limits::read(parameters);
         let seconds = limits.as_ref().and_then(|limits| limits.timeout_seconds.as_ref());
         parameters.timeout = seconds.map_or(parameters.timeout, |seconds| Duration::from_secs(seconds.0.into()));
-        parameters.keyed_by_source = spec.extensions.keyed_by_source;
+        (parameters.keyed_by_source, parameters.owner) = (spec.extensions.keyed_by_source, owner);
         let target = match kind.driver {
             Driver::Here { open, .. } => open(parameters)?,
             Driver::Rocketmq => rocketmq_target::open_topic(writer, spec.topic.as_ref()?, parameters)?,
             Driver::Bus => rocketmq_target::open_bus(writer, bus?, parameters),
             Driver::NotBuilt => return None,
         };
-        let batch_size =
-            limits?.batch_size.filter(|_| target.batch_size() > 1).map_or(target.batch_size(), |size| size.0.into());
-        Some(Opened { target, batch_size, timeout: parameters.timeout, secrets: Vec::new() })
+        let Limits { batch_size, batch_milliseconds, order_by, maximum_retries, maximum_retry_seconds, .. } = limits?;
+        let (most, longest) = (maximum_retries.map(|most| most.0.into()), maximum_retry_seconds.map(|time| time.0));
+        let (retries, usual) = (Retries { strategy: spec.retry, most, longest }, target.batch_size());
+        let batch_size = batch_size.filter(|_| usual > 1).map_or(usual, |size| size.0.into());
+        let linger = Duration::from_millis(batch_milliseconds.map_or(0, |time| time.0.into()));
+        Some(Opened { target, batch_size, linger, order_by, retries, timeout: parameters.timeout, secrets: Vec::new() })
     })?;
     Ok(Opened { secrets, ..opened })
 }
@@ -233,7 +248,14 @@ pub(crate) fn for_run(writer: &Arc<Writer>, reader: &ReaderId) -> Result<Opened,
     let catalog = Arc::clone(&writer.buses.view().catalog);
     let spec = catalog.target_of(reader);
     let spec = spec.ok_or_else(|| RequestError::new(ErrorCode::NoSuchObject, "the target is deleted"))?;
-    target(writer, &catalog, spec).map_err(first_fault)
+    // Databases keep these names, so their form must stay. Only an event stream can read old events when it is new.
+    let owner = match reader {
+        ReaderId::Target { rule, target } => format!("{}/{}/{target}", rule.bus, rule.name),
+        ReaderId::Stream(name) | ReaderId::Source(name) => {
+            format!("{name}@{}", catalog.streams.get(name).map_or(0, |stream| stream.created_at.0))
+        }
+    };
+    target_of(writer, &catalog, spec, owner).map_err(first_fault)
 }
 
 /// Replaces secrets in a text of a target by the mask, and makes it one line.

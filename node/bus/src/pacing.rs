@@ -46,13 +46,26 @@ impl Pacer {
     }
 }
 
-/// Wait before a retry, counted from 1; none if the strategy has no such retry. `random` is any number.
-pub(crate) fn retry_wait(strategy: RetryStrategy, retry: u32, random: u32) -> Option<Duration> {
-    match strategy {
-        RetryStrategy::BackoffRetry => (retry <= 3).then(|| Duration::from_millis(10_000 + u64::from(random % 10_000))),
-        RetryStrategy::ExponentialDecayRetry => {
-            (retry <= 176).then(|| Backoff::after(Duration::from_secs(1), Duration::from_secs(512), retry))
-        }
+/// When an event is tried again.
+pub(crate) struct Retries {
+    pub(crate) strategy: RetryStrategy,
+    /// Replaces the number that the strategy has.
+    pub(crate) most: Option<u32>,
+    /// No retry begins later than this after the first failure.
+    pub(crate) longest: Option<Duration>,
+}
+
+impl Retries {
+    /// Wait before a retry, counted from 1; none if there is no such retry. `random` is any number.
+    pub(crate) fn wait(&self, retry: u32, age: Duration, random: u32) -> Option<Duration> {
+        let (usual, wait) = match self.strategy {
+            RetryStrategy::BackoffRetry => (3, Duration::from_millis(10_000 + u64::from(random % 10_000))),
+            RetryStrategy::ExponentialDecayRetry => {
+                (176, Backoff::after(Duration::from_secs(1), Duration::from_secs(512), retry))
+            }
+        };
+        (retry <= self.most.unwrap_or(usual) && self.longest.is_none_or(|longest| age + wait <= longest))
+            .then_some(wait)
     }
 }
 
@@ -62,12 +75,23 @@ mod tests {
 
     #[test]
     fn retries_are_those_of_eventbridge() {
-        let waits = |strategy, random| (1..).map_while(|retry| retry_wait(strategy, retry, random)).collect::<Vec<_>>();
+        let waits = |strategy, random| {
+            let retries = Retries { strategy, most: None, longest: None };
+            Vec::from_iter((1..).map_while(|retry| retries.wait(retry, Duration::ZERO, random)))
+        };
         assert_eq!(waits(RetryStrategy::BackoffRetry, 0), [Duration::from_secs(10); 3]);
         assert_eq!(waits(RetryStrategy::BackoffRetry, 19_999), [Duration::from_millis(19_999); 3]);
         let seconds: Vec<u64> = waits(RetryStrategy::ExponentialDecayRetry, 0).iter().map(Duration::as_secs).collect();
         assert_eq!(seconds[..11], [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
         assert_eq!((seconds.len(), seconds.iter().sum::<u64>()), (176, 511 + 167 * 512));
+    }
+
+    #[test]
+    fn limits_end_the_retries_sooner() {
+        let longest = Some(Duration::from_secs(10));
+        let retries = Retries { strategy: RetryStrategy::ExponentialDecayRetry, most: Some(2), longest };
+        let wait = |(retry, age)| retries.wait(retry, Duration::from_secs(age), 0).map(|wait| wait.as_secs());
+        assert_eq!([(2, 8), (2, 9), (3, 0)].map(wait), [Some(2), None, None]);
     }
 
     #[tokio::test(start_paused = true)]

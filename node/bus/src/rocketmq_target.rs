@@ -1,16 +1,21 @@
 //! Targets on registered instances: a RocketMQ topic, or another bus.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use causeway_core::bus::BusSpec;
 use causeway_core::topic::Endpoint;
+use causeway_replication::namespace;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::properties;
 use causeway_rocketmq::{Error, UNIQUE_KEY};
+use causeway_rules::event::is_system_property;
 use causeway_rules::transform::{Change, Expression, Limits, OutgoingField, Specification, Transform};
-use causeway_targets::event::ROCKETMQ_TYPE;
+use causeway_targets::event::{ROCKETMQ_TYPE, SHARDING_KEY};
+use causeway_targets::mirror::{CAME_FROM_THERE, Mirrored, TAG, rocketmq_topic};
 use causeway_targets::parameters::Parameters;
+use causeway_targets::settings::FromParameter as _;
 use causeway_targets::{Event, Outcome, Target, prepare};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, try_join_all};
@@ -38,6 +43,8 @@ struct TopicTarget {
     /// Everything but the body.
     transform: Transform,
     keyed_by_source: bool,
+    /// Set for a mirror: the name of its topic in the messages that have come from there.
+    mirror: Option<String>,
 }
 
 pub(crate) fn open_topic(
@@ -45,7 +52,15 @@ pub(crate) fn open_topic(
     topic: &Endpoint,
     parameters: &mut Parameters,
 ) -> Option<Box<dyn Target>> {
-    let body = parameters.body("body");
+    let (body, mirrors) = (parameters.body("body"), bool::read(parameters, "mirror")?);
+    for name in ["body", "properties", "keys", "tags", "sharding_key"] {
+        if mirrors && parameters.specification(name).is_some() {
+            parameters.refuse(name, "a mirror takes it from the message: leave it out");
+        }
+    }
+    let instance = topic.instance.as_str();
+    let mirror =
+        mirrors.then(|| rocketmq_topic(instance, &namespace::shown(&writer.buses.view(), instance, &topic.topic)));
     let specification = Specification {
         body: None,
         properties: parameters.specification("properties"),
@@ -60,6 +75,7 @@ pub(crate) fn open_topic(
             body,
             transform,
             keyed_by_source: parameters.keyed_by_source,
+            mirror,
         })),
         Err(faults) => {
             for fault in faults {
@@ -75,6 +91,38 @@ pub(crate) fn open_topic(
 }
 
 impl TopicTarget {
+    /// None if the message has come from this topic.
+    fn mirrored(&self, event: &Event, own: &str) -> Result<Option<Message>, String> {
+        let message = Mirrored::of(event)?;
+        if message.came_from(own) {
+            return Ok(None);
+        }
+        // The last header of a name counts, as for Kafka's consumers.
+        let mut all = BTreeMap::from_iter(message.marked_headers());
+        if let Some(name) =
+            all.keys().find(|name| is_system_property(name) && ![TAG, SHARDING_KEY].contains(&name.as_str()))
+        {
+            return Err(format!("its header {name} would be a system property of RocketMQ"));
+        }
+        all.insert("KEYS".to_owned(), message.key);
+        all.insert(UNIQUE_KEY.to_owned(), Some(unique_key(event, self.keyed_by_source).into()));
+        let mut written = BytesMut::with_capacity(256);
+        for (name, value) in
+            all.iter().filter_map(|(name, value)| Some((name, value.as_ref().filter(|value| !value.is_empty())?)))
+        {
+            if str::from_utf8(value).is_err() || properties::append(name, value, &mut written).is_err() {
+                return Err(format!("RocketMQ cannot hold its {name:?}: it is no text, or has the byte 1 or 2"));
+            }
+        }
+        if written.len() > LIMITS.properties_bytes {
+            return Err(format!("its headers have more than {} bytes", LIMITS.properties_bytes));
+        }
+        let body =
+            message.body.filter(|body| !body.is_empty()).ok_or("it has no value, and RocketMQ takes no empty body")?;
+        let key = all.get(SHARDING_KEY).cloned().flatten().unwrap_or_else(|| event.order_key().into_owned().into());
+        Ok(Some(Message { body, properties: written.freeze(), hash: hash(&key) }))
+    }
+
     fn message(&self, event: &Event) -> Result<Message, String> {
         let outgoing = self.transform.apply(event).map_err(|error| error.to_string())?;
         let mut own = BytesMut::with_capacity(256);
@@ -98,7 +146,7 @@ impl TopicTarget {
         }
         let hash = match &outgoing.sharding_key {
             Change::Set(key) => {
-                set("__SHARDINGKEY", key);
+                set(SHARDING_KEY, key);
                 hash(key.as_bytes())
             }
             Change::Keep | Change::Remove => hash(event.order_key().as_bytes()),
@@ -137,10 +185,23 @@ impl Target for TopicTarget {
 
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {
         async move {
-            match prepare(events, |event| self.message(event)) {
-                Ok(messages) => outcomes(self.writer.write(&self.topic, QUEUES, &messages).await),
-                Err(outcomes) => outcomes,
-            }
+            let convert = |event: &Event| match &self.mirror {
+                Some(own) => self.mirrored(event, own),
+                None => self.message(event).map(Some),
+            };
+            let messages = match prepare(events, convert) {
+                Ok(messages) => messages,
+                Err(outcomes) => return outcomes,
+            };
+            let are_sent = Vec::from_iter(messages.iter().map(Option::is_some));
+            let messages = Vec::from_iter(messages.into_iter().flatten());
+            let written =
+                if messages.is_empty() { Vec::new() } else { self.writer.write(&self.topic, QUEUES, &messages).await };
+            let mut written = outcomes(written).into_iter();
+            are_sent
+                .into_iter()
+                .map_while(|is_sent| if is_sent { written.next() } else { Some(Outcome::Ignored(CAME_FROM_THERE)) })
+                .collect()
         }
         .boxed()
     }

@@ -26,7 +26,9 @@ impl Sender {
     pub(crate) fn new(mut opened: Opened, events_per_second: Option<u32>) -> Self {
         let pacer = Pacer::new(opened.target.interval(), events_per_second);
         opened.batch_size = opened.batch_size.min(pacer.batch_size());
-        Self { size: Mutex::new((FIRST_SIZE.min(opened.batch_size), Instant::now())), opened, pacer }
+        // Whoever lets batches wait wants them whole.
+        let size = if opened.linger.is_zero() { FIRST_SIZE.min(opened.batch_size) } else { opened.batch_size };
+        Self { size: Mutex::new((size, Instant::now())), opened, pacer }
     }
 
     fn size(&self) -> MutexGuard<'_, (usize, Instant)> {
@@ -108,6 +110,13 @@ mod tests {
         let opened = Opened {
             target: Box::new(target),
             batch_size: 1_000,
+            linger: Duration::ZERO,
+            order_by: None,
+            retries: crate::pacing::Retries {
+                strategy: causeway_core::delivery::RetryStrategy::BackoffRetry,
+                most: None,
+                longest: None,
+            },
             timeout: Duration::from_secs(seconds),
             secrets: Vec::new(),
         };

@@ -35,8 +35,8 @@ pub use causeway_targets::parameters::{Fault, Missing};
 
 pub use self::event_stream::shown_event_stream;
 pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
-pub use self::rule::{shown_rule, shown_target};
-pub use self::source::shown_source;
+pub use self::rule::{MAXIMUM_CONCURRENCY, shown_rule, shown_target};
+pub use self::source::{OPTIONS_SINCE, shown_source};
 
 const MAXIMUM_DESCRIPTION: usize = 1_024;
 const MAXIMUM_QUEUES: u32 = 64;

@@ -3,7 +3,6 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -50,9 +49,9 @@ impl Log {
 }
 
 impl Proposer for Log {
-    type Error = Infallible;
+    type Error = !;
 
-    async fn propose(&self, command: Command) -> Result<Outcome, Infallible> {
+    async fn propose(&self, command: Command) -> Result<Outcome, !> {
         Ok(self.apply(command))
     }
 

@@ -30,7 +30,8 @@ async fn work(buses: Arc<Buses>, run: Arc<Run>, view: Arc<State>) -> Result<(), 
         ReaderId::Source(name) => {
             let source = &catalog.sources.get(name).ok_or(Ended)?.spec;
             let bus = bus(&source.bus)?;
-            source::run(&run, Outlet::Bus(&writer(bus.extensions.durability), bus), name, &source.origin).await
+            let writer = writer(bus.extensions.durability);
+            source::run(&run, Outlet::Bus(&writer, bus), name, (&source.origin, &source.extensions.options)).await
         }
         ReaderId::Target { rule, target } => {
             let (bus, rule) = (bus(&rule.bus)?, &catalog.rules.get(rule).ok_or(Ended)?.spec);
@@ -42,7 +43,10 @@ async fn work(buses: Arc<Buses>, run: Arc<Run>, view: Arc<State>) -> Result<(), 
             let stream = &catalog.streams.get(name).ok_or(Ended)?.spec;
             let delivery = Delivery::open(&run, writer(stream.durability), &stream.pattern, &stream.target).await?;
             match stream.source.origin() {
-                Some(origin) => delivery.during(source::run(&run, Outlet::Target(&delivery), name, origin)).await,
+                Some(origin) => {
+                    let outlet = Outlet::Target(&delivery, &buses.region_of(stream));
+                    delivery.during(source::run(&run, outlet, name, (origin, &stream.extensions.options))).await
+                }
                 None => delivery.during(delivery.read_bus()).await,
             }
         }

@@ -26,7 +26,9 @@ impl Key {
     /// # Errors
     /// [`Error::Making`].
     pub fn draw() -> Result<Self, Error> {
-        KeyPair::generate().map(|key| Self(Zeroizing::new(key))).map_err(|error| Error::Making(error.to_string()))
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .map(|key| Self(Zeroizing::new(key)))
+            .map_err(|error| Error::Making(error.to_string()))
     }
 
     /// Reads a key from a file, for signing. `None` if the file does not exist. Does not check who else can access it.

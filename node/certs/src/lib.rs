@@ -15,6 +15,7 @@ pub mod key;
 pub mod span;
 pub mod subject;
 pub mod survey;
+pub mod temporary;
 pub mod trial;
 
 use std::path::{Path, PathBuf};

@@ -161,7 +161,7 @@ fn follows(context: &Context, view: &State, link: &Link, members: &[&Member]) ->
             .all(|stream| stream.spec.source.topic == stream.spec.target.topic)
         && view.instances.get(&link.spec.target).is_some_and(|target| target.spec.administration.is_empty())
         && link.ends().into_iter().all(|at| view.hosted(at).is_none());
-    let followers: Vec<_> = lists().flat_map(|list| &list.clients).filter(|_| is_served).collect();
+    let followers: Vec<_> = lists().map(|list| list.clients.as_slice()).filter(|_| is_served).collect();
     following::infer(members, &followers, is_whole || !is_served)
 }
 

@@ -4,7 +4,8 @@
 //!
 //! 1. [`links`]: parts that all others share
 //! 2. [`topics`], [`offsets`], [`settings`] and [`delayed`]: background work that keeps the standby ready
-//! 3. [`context`]; [`loss`], [`summary`], [`group_list`], [`drills`] and [`clients`], which describe a link
+//! 3. [`context`]; [`loss`], [`summary`], [`group_list`], [`drills`], [`clients`], [`own_offsets`] and [`roll_call`],
+//!    which describe a link
 //! 4. [`observe`] reads facts, and the [`judge`] turns them into findings and verdicts
 //! 5. [`readiness`], [`moves`], [`sites`], [`failover_rule`], [`monitor`] and [`migration`] ask the judge;
 //!    [`settings_sync`] aligns settings
@@ -26,7 +27,9 @@ pub mod monitor;
 pub mod moves;
 pub mod observe;
 pub mod offsets;
+pub mod own_offsets;
 pub mod readiness;
+pub mod roll_call;
 pub mod settings;
 pub mod settings_sync;
 #[cfg(test)]

@@ -24,20 +24,20 @@ use crate::observe::Facts;
 use crate::offsets::sync::keeps_groups;
 use crate::readiness;
 
-/// At most one check starts in this time.
+/// On average, at most one check starts in this time.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Age up to which the list of an instance's clients is used again.
 const CLIENTS_AGE: Duration = Duration::from_secs(60);
 
 /// Maximum number of checks in flight. Each request of a check has a timeout.
-const CONCURRENCY: usize = 4;
+const CONCURRENCY: usize = 16;
 
 /// Checks links until it is dropped.
 pub async fn keep_checking(context: Context, monitor: Arc<LinkMonitor>) {
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut checks, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+    let (mut checks, mut running, mut paused_until) = (FuturesUnordered::new(), BTreeSet::new(), Instant::now());
     loop {
         tokio::select! {
             Some((link, measurement)) = checks.next() => {
@@ -49,12 +49,15 @@ pub async fn keep_checking(context: Context, monitor: Arc<LinkMonitor>) {
                     checks.clear();
                     running.clear();
                     monitor.clear();
-                } else if running.len() < CONCURRENCY {
-                    let view = context.cluster.view();
-                    if let Some(link) = monitor.next(&view, &running, Instant::now()) {
+                } else if paused_until <= Instant::now() {
+                    let (view, mut pause) = (context.cluster.view(), Duration::ZERO);
+                    let room = CONCURRENCY.saturating_sub(running.len());
+                    for link in monitor.due(&view, &running, Instant::now()).into_iter().take(room) {
                         running.insert(link.id);
                         checks.push(measure(&context, Arc::clone(&view), link.clone()));
+                        pause = pause.saturating_add(TICK);
                     }
+                    paused_until = Instant::now() + pause.saturating_sub(TICK / 2);
                 }
             }
         }

@@ -42,7 +42,7 @@ use causeway_runtime::group_names::{GroupNames, is_kept};
 use causeway_runtime::proposer::Proposer;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::links::board::LinkBoard;
 pub use crate::links::board::settings::{Scope, Setting};
@@ -57,8 +57,11 @@ use crate::topics::primary::unread;
 /// Pause between two rounds. Each round checks the links that are due.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Time until a link is due again. Each check transfers the settings of all topics.
-const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+/// Number of rounds after which all links are due again. Each check transfers the settings of all topics.
+const ROUNDS: u32 = 5;
+
+/// Number of links checked concurrently.
+const LINKS: usize = 16;
 
 /// Timeout of one check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -124,29 +127,28 @@ pub struct DriftReport {
 /// Settings of groups in the brokers' format, by broker and by group without its namespace.
 type GroupTables = BTreeMap<Arc<str>, BTreeMap<String, Value>>;
 
-/// Checks each link periodically, one after the other, until the node stops.
+/// Checks each link periodically until the node stops. Links checked together share their brokers' tables.
 pub async fn watch<P: Proposer + Sync>(proposer: P, instances: Arc<ClientPool>, board: Arc<LinkBoard>) {
-    let mut looked: BTreeMap<LinkId, Instant> = BTreeMap::new();
-    loop {
+    let (instances, board, mut checked) = (&instances, &board, BTreeSet::<LinkId>::new());
+    for round in (0..ROUNDS).cycle() {
         sleep(INTERVAL).await;
-        let view = proposer.view();
-        looked.retain(|id, at| at.elapsed() < CHECK_INTERVAL && view.link_by_id(*id).is_some());
-        let is_steady = |link: &&Link| {
+        if round == 0 {
+            checked.clear();
+        }
+        let view = &proposer.view();
+        let is_steady = |link: &Link| {
             link.desired == DesiredState::Running && link.operation.is_none() && !link.extensions.is_spare
         };
-        for link in view.links.values().filter(is_steady) {
-            if looked.contains_key(&link.id) {
-                continue;
+        let due = view.links.values().filter(|link| is_steady(link) && !checked.contains(&link.id));
+        let checks = Vec::from_iter(due.map(|link| async move {
+            let error = look(instances, view, link, Scope::Settings, board).await.err();
+            if let Some(error) = &error {
+                tracing::debug!(link = %link.spec.name, %error, "settings of a link's instances cannot be compared");
             }
-            match look(&instances, &view, link, Scope::Settings, &board).await {
-                Ok(_) => {
-                    looked.insert(link.id, Instant::now());
-                }
-                Err(error) => {
-                    tracing::debug!(link = %link.spec.name, %error, "settings of a link's instances cannot be compared")
-                }
-            }
-        }
+            error.is_none().then_some(link.id)
+        }));
+        let done: Vec<_> = futures::stream::iter(checks).buffer_unordered(LINKS).collect().await;
+        checked.extend(done.into_iter().flatten());
     }
 }
 

@@ -28,16 +28,13 @@ use causeway_core::topic::Endpoint;
 use causeway_replication::message_types::refused;
 use causeway_replication::namespace;
 use causeway_replication::request_error::RequestError;
-use causeway_replication::topic_name::{Access, DEAD_LETTER_PREFIX, check, is_ordinary};
+use causeway_replication::topic_name::{Access, DEAD_LETTER_PREFIX, REPLY_SUFFIX, check, is_ordinary};
 use causeway_rocketmq::{BrokerInfo, Class, Client};
 use causeway_runtime::connections::known_brokers::aliases;
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::group_names::is_of_application;
 
 use crate::links::{bus_topics, client_and_masters};
-
-/// Suffix of the topic that receives a cluster's replies.
-const REPLIES: &str = "_REPLY_TOPIC";
 
 /// Directions in which a link looks for topics, whichever instance is its primary.
 #[must_use]
@@ -191,7 +188,7 @@ pub(crate) async fn names(
 /// True for a topic that brokers create for themselves. `names` are those of the brokers and their clusters.
 #[must_use]
 pub fn is_of_brokers(topic: &str, names: &BTreeSet<String>) -> bool {
-    names.contains(topic) || topic.strip_suffix(REPLIES).is_some_and(|name| names.contains(name))
+    names.contains(topic) || topic.strip_suffix(REPLY_SUFFIX).is_some_and(|name| names.contains(name))
 }
 
 fn online(brokers: &[BrokerInfo]) -> BTreeSet<String> {

@@ -46,6 +46,7 @@ fn state(instances: &impl Instances, link: &str, instance: &str) -> &'static str
         .and_then(|topic| view.leading_link(&view.topic_at(link, topic, &link.primary)));
     let link = leading.filter(|leading| leading.spec.topics == link.spec.topics && link.is_mirror()).unwrap_or(link);
     // A proxy keeps a route for 20 seconds, so nobody may ask it for one before its topics are open.
-    let is_open = link.primary.as_str() == instance && phase(link) == Phase::Serving;
+    // In a pause, producers stay connected to the old primary, which has to ask them about open transactions.
+    let is_open = link.primary.as_str() == instance && matches!(phase(link), Phase::Serving | Phase::Pausing);
     if is_open || link.spec.direction == Direction::TwoWay { "ready" } else { "maint" }
 }

@@ -54,11 +54,13 @@ pub(crate) struct Body {
     pub(crate) parts: Vec<Part>,
     /// Without brokers, a consumer of Java asks again at its next rebalance.
     pub(crate) has_brokers: bool,
+    /// True if a route without usable queues names the [`PLACEHOLDER`].
+    pub(crate) has_placeholder: bool,
 }
 
 impl Body {
     pub(crate) fn of(parts: Vec<Part>) -> Self {
-        Self { parts, has_brokers: true }
+        Self { parts, has_brokers: true, has_placeholder: true }
     }
 
     /// Brokers of other instances than the source are called `INSTANCE.BROKER`.
@@ -88,7 +90,7 @@ impl Body {
             let listed = part.route.order.iter().filter(|_| part.is_writable());
             order.extend(listed.flat_map(|list| list.split_terminator(';')).map(|entry| format!("{prefix}{entry}")));
         }
-        if self.parts.iter().all(|part| part.queues == Queues::None) {
+        if self.has_placeholder && self.parts.iter().all(|part| part.queues == Queues::None) {
             let perm = Permission::READ_WRITE.writable(false).0;
             queues.push(json!({ "brokerName": PLACEHOLDER, "perm": perm, "readQueueNums": 1, "writeQueueNums": 0 }));
         }

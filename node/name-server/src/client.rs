@@ -16,6 +16,17 @@ use crate::relocation::Relocation;
 pub(crate) trait Peer {
     /// Queues of a topic in which its consumer of a group has offsets; `None` after a failure.
     async fn queues(&mut self, group: &str, topic: &str) -> Option<BTreeSet<QueueId>>;
+
+    /// The kind of its consumer of a group; `None` after a failure.
+    async fn assignment(&mut self, group: &str, topic: &str) -> Option<Assignment>;
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Assignment {
+    /// The client has no consumer of the group, or one that subscribes.
+    None,
+    /// It has chosen these queues of the topic, or none so far.
+    Queues(BTreeSet<QueueId>),
 }
 
 #[derive(Debug)]
@@ -30,6 +41,8 @@ pub(crate) struct Client {
     /// Groups whose retry topics it has asked for.
     pub(crate) groups: BTreeSet<String>,
     pub(crate) topics: BTreeMap<String, Told>,
+    /// Time at which it last got a route.
+    pub(crate) routed_at: Option<Instant>,
 }
 
 /// The last route that a client got for a topic of a link.
@@ -43,8 +56,10 @@ pub(crate) struct Told {
     pub(crate) sends_to: Option<Name>,
     pub(crate) handover: Option<Handover>,
     pub(crate) relocation: Option<Relocation>,
-    /// True if it has a broadcasting consumer of the topic.
-    pub(crate) broadcasts: bool,
+    /// True once it has had a route with readable queues.
+    pub(crate) has_read: bool,
+    /// True if it has a consumer of the topic that broadcasts or assigns its queues.
+    pub(crate) keeps_offsets: bool,
     /// Time since which the instance of that consumer is away.
     pub(crate) away_since: Option<Instant>,
     /// Time since which its move waits, because the kind of its consumers is unknown.
@@ -63,7 +78,7 @@ impl Told {
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
         let (groups, topics) = Default::default();
-        Self { address, language: None, must_rebalance: false, stays: false, groups, topics }
+        Self { address, language: None, must_rebalance: false, stays: false, groups, topics, routed_at: None }
     }
 
     pub(crate) fn follower(&self) -> Follower {
@@ -73,7 +88,7 @@ impl Client {
             _ => "OTHER",
         };
         let ip = self.address.ip().to_canonical();
-        Follower { ip, language: language.to_owned(), groups: self.groups.clone(), stays: self.stays }
+        Follower { ip, language: language.to_owned(), groups: self.groups.clone(), stays: self.stays, is_idle: false }
     }
 
     /// Only Java's client takes requests from a name server.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::client::{Client, Peer};
+use crate::client::{Assignment, Client, Peer};
 use crate::instances::Instances;
 use crate::router::{Answer, Refusal, Router};
 use crate::{agent, list};
@@ -21,8 +21,8 @@ use crate::{agent, list};
 /// Maximum size of a request. A signed route request has less than a kilobyte.
 const MAXIMUM_REQUEST_BYTES: usize = 8 * 1024;
 
-/// Maximum size of a frame once the client was asked for its queues. Each takes about a hundred bytes.
-const MAXIMUM_REPLY_BYTES: usize = 128 * 1024;
+/// Maximum size of a frame once the client was asked for its queues. Each takes up to 500 bytes.
+const MAXIMUM_REPLY_BYTES: usize = 512 * 1024;
 
 /// Maximum number of requests that wait while the client is asked.
 const MAXIMUM_WAITING: usize = 16;
@@ -30,11 +30,14 @@ const MAXIMUM_WAITING: usize = 16;
 /// `RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT`.
 pub(crate) const CONSUMER_STATUS: i32 = 221;
 
+/// `RequestCode.GET_CONSUMER_RUNNING_INFO`. Unlike the former, `DefaultLitePullConsumer` answers it.
+pub(crate) const RUNNING_INFO: i32 = 307;
+
 /// Longest topic name that is looked up. Retry topics have the longest.
 const MAXIMUM_TOPIC_BYTES: usize = 512;
 
 /// Timeout for the next request. Clients ask every 30 seconds, and some ask their name servers in turn.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -83,9 +86,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Peer for Connection<S> {
     async fn queues(&mut self, group: &str, topic: &str) -> Option<BTreeSet<QueueId>> {
+        let reply = self.ask(CONSUMER_STATUS, [("group", group), ("topic", topic)].into_iter().collect()).await?;
+        queues(json::parse(&reply.body).ok()?.get("messageQueueTable")?, topic)
+    }
+
+    async fn assignment(&mut self, group: &str, topic: &str) -> Option<Assignment> {
+        // The client does not compare the id.
+        let fields = [("consumerGroup", group), ("clientId", "any"), ("jstackEnable", "false")];
+        let reply = self.ask(RUNNING_INFO, fields.into_iter().collect()).await?;
+        if reply.code != response::SUCCESS {
+            return Some(Assignment::None);
+        }
+        let body = json::parse(&reply.body).ok()?;
+        let subscribes = body.get("subscriptionSet").and_then(Value::as_array).is_some_and(|all| !all.is_empty());
+        Some(if subscribes { Assignment::None } else { Assignment::Queues(queues(body.get("mqTable")?, topic)?) })
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    async fn ask(&mut self, code: i32, fields: Fields) -> Option<Frame> {
         self.question = self.question.checked_add(1)?;
-        let fields = [("group", group), ("topic", topic)].into_iter().collect();
-        let question = Frame { opaque: self.question, ..Frame::request(CONSUMER_STATUS, fields, Bytes::new()) };
+        let question = Frame { opaque: self.question, ..Frame::request(code, fields, Bytes::new()) };
         self.send(&question).await.ok()?;
         while self.waiting.len() < MAXIMUM_WAITING {
             let Some(bytes) = self.split().ok()? else {
@@ -93,7 +114,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer for Connection<S> {
                 continue;
             };
             match frame::decode(bytes.clone()) {
-                Ok(reply) if reply.is_response() && reply.opaque == self.question => return queues(&reply.body),
+                Ok(reply) if reply.is_response() && reply.opaque == self.question => return Some(reply),
                 Ok(late) if late.is_response() => {}
                 _ if bytes.len() > MAXIMUM_REQUEST_BYTES => break,
                 _ => self.waiting.push_back(bytes),
@@ -103,14 +124,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer for Connection<S> {
     }
 }
 
-/// Parses a `GetConsumerStatusBody`. Its keys are objects, one for each queue.
-fn queues(body: &[u8]) -> Option<BTreeSet<QueueId>> {
-    let queue = |key: &String| {
-        let key: Value = serde_json::from_str(key).ok()?;
+/// The queues of a topic in a table whose keys are objects, one for each queue.
+fn queues(table: &Value, topic: &str) -> Option<BTreeSet<QueueId>> {
+    let keys: Vec<Value> =
+        table.as_object()?.keys().map(|key| serde_json::from_str(key).ok()).collect::<Option<_>>()?;
+    let queue = |key: &Value| {
         let broker = key.get("brokerName")?.as_str()?.to_owned();
         Some(QueueId { broker, queue: key.get("queueId")?.as_u64()?.try_into().ok()? })
     };
-    json::parse(body).ok()?.get("messageQueueTable")?.as_object()?.keys().map(queue).collect()
+    keys.iter().filter(|key| key.get("topic").is_none_or(|own| own == topic)).map(queue).collect()
 }
 
 /// Returns when the client has left, was idle for long, or should ask another node.
@@ -206,5 +228,9 @@ fn explain(refusal: Refusal) -> &'static str {
 }
 
 async fn write(socket: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
-    timeout(WRITE_TIMEOUT, socket.write_all(bytes)).await?
+    let written = async {
+        socket.write_all(bytes).await?;
+        socket.flush().await
+    };
+    timeout(WRITE_TIMEOUT, written).await?
 }

@@ -5,7 +5,7 @@
 //!   listener -> connection -> router -> placement (the instance of a topic)
 //!                  |-> agent    |-> handover (keeps the order of a producer that moves)
 //!                  |            |-> relocation (moves a consumer with its offsets)
-//!                  |            |-> survey (brokers that answer, groups that broadcast)
+//!                  |            |-> survey (brokers that answer, groups that keep their own offsets)
 //!                  '-> list     '-> instances (routes and queue ends) -> body (the route for the client)
 //! ```
 //!
@@ -27,8 +27,10 @@ mod router;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use causeway_core::name::Name;
 
@@ -44,4 +46,13 @@ pub struct NameServerSettings {
     /// Addresses of all nodes that serve this instance, for the list over HTTP.
     pub addresses: Vec<String>,
     pub maximum_connections: usize,
+    /// None if clients that speak TLS get a self-signed certificate.
+    pub certificate: Option<CertificateFiles>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificateFiles {
+    /// PEM file with the certificate and its intermediates.
+    pub chain: PathBuf,
+    pub key: PathBuf,
 }

@@ -9,12 +9,13 @@ use causeway_host::{Listener, spawn_thread};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
+use tokio_rustls::TlsAcceptor;
 
 use crate::client::Client;
 use crate::instances::Connected;
 use crate::node::Node;
 use crate::router::Router;
-use crate::{NameServerSettings, connection};
+use crate::{NameServerSettings, connection, tls};
 
 /// Pause after the system refused a connection, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -44,7 +45,7 @@ async fn accept(listener: &Listener, settings: NameServerSettings, node: Node) -
     let (bound, mut acceptor) = (listener.address, listener.acceptor()?);
     let NameServerSettings { instance, addresses, maximum_connections, .. } = settings;
     tracing::info!(address = %bound, %instance, "the name server listens");
-    let board = Arc::clone(&node.board);
+    let (board, secured) = (Arc::clone(&node.board), TlsAcceptor::from(Arc::clone(&node.tls)));
     let router = Rc::new(Router::new(Connected::new(node, instance.clone()), instance));
     let reported = Rc::clone(&router);
     spawn_local(async move {
@@ -72,13 +73,13 @@ async fn accept(listener: &Listener, settings: NameServerSettings, node: Node) -
             }
         };
         let Ok(place) = Arc::clone(&places).try_acquire_owned().inspect_err(|full| warn(full)) else { continue };
-        let (router, addresses) = (Rc::clone(&router), Rc::clone(&addresses));
+        let (router, addresses, secured) = (Rc::clone(&router), Rc::clone(&addresses), secured.clone());
         spawn_local(async move {
             let served = async {
                 let local = socket.tcp().map(|tcp| tcp.set_nodelay(true).and_then(|()| tcp.local_addr()));
                 let own = [local.unwrap_or(Ok(bound))?.to_string()];
                 let addresses = if addresses.is_empty() { own.as_slice() } else { addresses.as_slice() };
-                connection::serve(socket, Client::new(address), &router, addresses).await
+                connection::serve(tls::open(socket, &secured).await?, Client::new(address), &router, addresses).await
             };
             if let Err(error) = served.await {
                 tracing::debug!(client = %address, %error, "a connection to the name server ended");

@@ -8,6 +8,7 @@ use causeway_replication::lease::Lease;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::status::node::NodeBoard;
 use tokio::sync::watch;
+use tokio_rustls::rustls::ServerConfig;
 
 /// Parts of the node that the name server uses.
 pub struct Node {
@@ -18,4 +19,6 @@ pub struct Node {
     pub board: Arc<NodeBoard>,
     /// Set by `causeway cluster serve-routes`.
     pub serves_alone: Arc<AtomicBool>,
+    /// For clients that begin with a TLS handshake.
+    pub tls: Arc<ServerConfig>,
 }

@@ -1,6 +1,7 @@
 //! Decides which route a client gets for a topic.
 
 pub(crate) mod consumers;
+mod uncopied;
 
 use std::time::Duration;
 
@@ -117,7 +118,10 @@ impl<I: Instances> Router<I> {
             client.groups.extend(topic.strip_prefix(RETRY_PREFIX).filter(is_name).map(str::to_owned));
         }
         let answer = self.route(client, peer, topic).await;
-        self.roster.put(client.address, client.follower());
+        if matches!(answer, Answer::Route(_)) {
+            client.routed_at = Some(Instant::now());
+        }
+        self.roster.put(client);
         answer
     }
 
@@ -166,6 +170,14 @@ impl<I: Instances> Router<I> {
                 return body;
             }
             Placement::Retries(links) if !client.stays => return self.retries(client, &links, topic).await.map(Some),
+            // The offsets of a listener hold at each instance by themselves.
+            Placement::DeadLetters(links) => return self.dead_letters(&links, topic).await.map(Some),
+            Placement::System(links) if !client.stays => {
+                return Ok(Some(Body::of(vec![self.of_brokers(&links, topic).await?])));
+            }
+            Placement::Replies(links) if !client.stays => {
+                return Ok(Some(Body::of(vec![self.replies(&links, topic).await?])));
+            }
             _ => {}
         }
         Ok(Some(Body::of(vec![self.part(&self.source, topic).await?])))
@@ -232,11 +244,11 @@ impl<I: Instances> Router<I> {
         if !is_leaving && phase == Phase::Opening && (is_half_open || !part.is_writable()) && request.may_wait() {
             return Ok(None);
         }
-        let stays = part.instance == link.primary && Self::keeps_broadcast(client, told, request, old.is_none())?;
+        let stays = part.instance == link.primary && Self::stays_at_standby(client, told, request, old.is_none())?;
         if keeps_order {
             told.hand_over(&part.instance);
         }
-        told.is_paused = phase == Phase::Pausing && !client.needs_real_queues() && !told.broadcasts;
+        told.is_paused = phase == Phase::Pausing && !client.needs_real_queues() && !told.keeps_offsets;
         let may_send = phase != Phase::Pausing && told.handover.is_none() && !is_half_open;
         part.queues = match (!told.is_paused && !stays, may_send) {
             (true, true) => Queues::All,
@@ -254,7 +266,10 @@ impl<I: Instances> Router<I> {
             true => Part { queues: Queues::Readable, ..old },
             false => Part { queues: Queues::None, ..self.answering(&old) },
         });
-        Ok(Some(Body::of([part].into_iter().chain(old).collect())))
+        told.has_read |= !told.is_paused;
+        // A Java consumer that starts now would assign the placeholder, and never get a message.
+        let has_placeholder = told.has_read || !client.is_java() || !client.groups.is_empty();
+        Ok(Some(Body { has_placeholder, ..Body::of([part].into_iter().chain(old).collect()) }))
     }
 
     /// Without a majority, the standby shows whether the state is still right: every operation opens it.

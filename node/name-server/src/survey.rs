@@ -23,7 +23,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A broker that takes longer is silent. Clients wait as long for a heartbeat.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Time between two searches for broadcasting groups. Each operation starts one as well.
+/// Time between two searches for groups that keep their own offsets. Each operation starts one as well.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(600);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -36,6 +36,8 @@ pub(crate) struct Survey {
     pub(crate) answering: BTreeSet<Arc<str>>,
     /// Topics by broadcasting group. A group stays listed while its consumers restart.
     pub(crate) broadcasts: BTreeMap<String, BTreeSet<String>>,
+    /// Groups whose consumers assign their queues. They stay listed too.
+    pub(crate) assigning: BTreeSet<String>,
     /// True once the search of the last operation has ended.
     pub(crate) is_complete: bool,
 }
@@ -141,8 +143,11 @@ impl Watch {
         let asked = groups.map(|group| async move { (client.connected_group(broker, &group).await, group) });
         let (mut asked, mut result) = (asked.buffer_unordered(CONCURRENCY), Some(()));
         while let Some((found, group)) = asked.next().await {
-            let known = &mut self.survey.borrow_mut().broadcasts;
+            let Survey { broadcasts: known, assigning, .. } = &mut *self.survey.borrow_mut();
             match found {
+                Ok(found) if found.pulls && found.topics.is_empty() && assigning.len() < MAXIMUM_HOMES => {
+                    assigning.insert(group);
+                }
                 Ok(found) if !found.broadcasts || found.topics.is_empty() => {}
                 Ok(found) if known.len() < MAXIMUM_HOMES => _ = known.insert(group, found.topics),
                 _ => result = None,

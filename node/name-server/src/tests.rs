@@ -1,6 +1,7 @@
 //! Clients ask over a connection in memory. Both instances are simulated.
 
 mod kinds;
+mod uncopied;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
-use crate::client::{Client, Peer};
+use crate::client::{Assignment, Client, Peer};
 use crate::instances::{Failure, Instances};
 use crate::relocation::Position;
 use crate::router::Router;
@@ -58,6 +59,10 @@ impl Peer for Mute {
     async fn queues(&mut self, _: &str, _: &str) -> Option<BTreeSet<QueueId>> {
         None
     }
+
+    async fn assignment(&mut self, _: &str, _: &str) -> Option<Assignment> {
+        None
+    }
 }
 
 impl Instances for Rc<World> {
@@ -75,7 +80,8 @@ impl Instances for Rc<World> {
 
     async fn route(&self, instance: &Name, topic: &str) -> Result<Arc<Route>, Failure> {
         let permission = Permission(*self.permissions.borrow().get(instance.as_str()).ok_or(Failure::Unavailable)?);
-        if topic == "none" || topic == "new" && instance.as_str() == "hohhot" {
+        let elsewhere = if instance.as_str() == "hohhot" { "new" } else { "hohhot_REPLY_TOPIC" };
+        if topic == "none" || topic == elsewhere {
             return Err(Failure::TopicMissing);
         }
         if topic == "static" {
@@ -149,7 +155,7 @@ struct Application {
     received: BytesMut,
     /// Number of requests to rebalance.
     notices: usize,
-    /// Broker of the queue that each group reads; `None` if the client answers no question.
+    /// Broker of the queue that each group reads, or an empty name; `None` if the client answers no question.
     held: Option<BTreeMap<&'static str, &'static str>>,
 }
 
@@ -165,7 +171,7 @@ impl Application {
         loop {
             match frame::split(&mut self.received, 1 << 16).unwrap().map(|bytes| frame::decode(bytes).unwrap()) {
                 Some(reply) if reply.is_response() => return Some(reply).filter(|reply| reply.opaque == 7),
-                Some(question) if question.code == connection::CONSUMER_STATUS => self.tell(question).await,
+                Some(question) if !question.is_one_way() => self.tell(question).await,
                 Some(notice) => self.notices += usize::from(notice.code == request::NOTIFY_CONSUMER_IDS_CHANGED),
                 None if self.socket.read_buf(&mut self.received).await.ok()? == 0 => return None,
                 None => {}
@@ -175,10 +181,13 @@ impl Application {
 
     async fn tell(&mut self, question: Frame) {
         let Some(held) = &self.held else { return };
-        let broker = held.get(question.fields.get("group").unwrap());
-        let entry = broker.map(|broker| format!("{}:5", json!({ "brokerName": broker, "queueId": 1 })));
-        let body = format!(r#"{{"messageQueueTable":{{{}}}}}"#, entry.unwrap_or_default()).into();
-        let (reply, mut bytes) = (Frame { code: 0, flag: frame::FLAG_RESPONSE, body, ..question }, BytesMut::new());
+        let is_status = question.code == connection::CONSUMER_STATUS;
+        let (field, table) = if is_status { ("group", "messageQueueTable") } else { ("consumerGroup", "mqTable") };
+        let broker = held.get(question.fields.get(field).unwrap());
+        let code = i32::from(!is_status && broker.is_none());
+        let entry = broker.filter(|broker| !broker.is_empty()).map(|at| json!({ "brokerName": at, "queueId": 1 }));
+        let body = format!(r#"{{"{table}":{{{}}}}}"#, entry.map(|key| format!("{key}:5")).unwrap_or_default()).into();
+        let (reply, mut bytes) = (Frame { code, flag: frame::FLAG_RESPONSE, body, ..question }, BytesMut::new());
         frame::encode(&reply, frame::Serialization::Json, &mut bytes).unwrap();
         self.socket.write_all(&bytes).await.unwrap();
     }
@@ -287,8 +296,9 @@ fn an_agent_check_names_the_open_instance_or_leaves_the_state_as_it_is() {
                 + &world.connect("").get(b"primary dr hohhot\r\n").await
         };
         assert_eq!(both().await, "ready\nmaint\n");
-        for (step, seconds) in [(OperationStep::Closing, 60), (OperationStep::Draining, 0), (OperationStep::Opening, 0)]
-        {
+        world.step(OperationStep::Draining, 60);
+        assert_eq!(both().await, "ready\nmaint\n", "brokers check open transactions meanwhile");
+        for (step, seconds) in [(OperationStep::Draining, 0), (OperationStep::Opening, 60)] {
             world.step(step, seconds);
             assert_eq!(both().await, "maint\nmaint\n");
         }

@@ -1,6 +1,5 @@
 //! HTTP client of one collector, with or without TLS. Classifies failures by whether a retry can help.
 
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
@@ -70,7 +69,7 @@ impl Collector {
     pub(crate) fn new(endpoint: &str, access: &Access) -> Result<Self, Failure> {
         let header = access.header.as_ref().map(|(name, value)| header(name, value)).transpose()?;
         let trusted: Vec<_> = access.authorities.iter().map(|found| Certificate::from_der(found).to_owned()).collect();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = causeway_host::crypto_provider();
         let tls = TlsConfig::builder()
             .provider(TlsProvider::Rustls)
             .unversioned_rustls_crypto_provider(provider)

@@ -93,6 +93,7 @@ pub struct PartitionGauge {
     read_path: AtomicU64,
     epoch: AtomicU64,
     runs: AtomicBool,
+    dormant: AtomicBool,
     /// The source may hold more than it has delivered, and does not say how much.
     has_unseen: AtomicBool,
     /// The source queue was seen to end before what was copied, and no run has read it since.
@@ -138,6 +139,7 @@ impl PartitionGauge {
             read_path: AtomicU64::new(PATH_UNKNOWN),
             epoch: AtomicU64::new(epoch.0),
             runs: AtomicBool::new(false),
+            dormant: AtomicBool::new(false),
             has_unseen: AtomicBool::new(false),
             has_shrunk: AtomicBool::new(false),
             slow: AtomicBool::new(false),
@@ -255,6 +257,7 @@ impl PartitionGauge {
         if !runs {
             self.end_row();
         }
+        self.dormant.store(false, Ordering::Relaxed);
         self.runs.store(runs, Ordering::Release);
         self.changes.note_condition();
     }
@@ -319,6 +322,7 @@ impl PartitionGauge {
             read_path,
             epoch: Epoch(self.epoch.load(Ordering::Relaxed)),
             runs: self.runs.load(Ordering::Acquire),
+            dormant: self.dormant.load(Ordering::Relaxed),
             condition: self.condition(),
             slow: self.slow.load(Ordering::Relaxed),
             retry_at: known(&self.retry_at).map(Timestamp),
@@ -363,6 +367,9 @@ pub struct PartitionFigures {
     pub epoch: Epoch,
     /// True if a run is active.
     pub runs: bool,
+    /// True if it has no run, and its queue is checked now and then.
+    #[serde(default)]
+    pub dormant: bool,
     pub condition: Condition,
     /// True if copying continues despite the condition, slower than it could.
     #[serde(default)]

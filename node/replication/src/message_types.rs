@@ -172,7 +172,7 @@ pub const TYPES: &[TypeEntry] = &[
     entry(
         Mark::Property("REPLY_TO_CLIENT"),
         "4.6",
-        Support::Limited("who asked at the source gets no answer from the target"),
+        Support::Limited("a reply from the target arrives only if the requester follows a switched link"),
         Support::Limited("without the properties of request and reply"),
     ),
 ];

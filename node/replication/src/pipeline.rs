@@ -11,7 +11,6 @@
 mod begin;
 mod tracing_sends;
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::pin::pin;
@@ -78,7 +77,7 @@ struct Pipeline<S, K> {
 }
 
 impl<S: Source, K: Sink> Pipeline<S, K> {
-    async fn copy_until_it_ends(&mut self) -> Result<Infallible, PartitionExit> {
+    async fn copy_until_it_ends(&mut self) -> Result<!, PartitionExit> {
         let mut cause = Cause::Start;
         loop {
             Box::pin(self.resume(cause)).await?;
@@ -100,7 +99,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         }
     }
 
-    async fn copy(&mut self) -> Result<Infallible, Interruption> {
+    async fn copy(&mut self) -> Result<!, Interruption> {
         loop {
             let link = self.job.throttle.as_ref().and_then(|throttle| throttle.link());
             let (messages, bytes) = link.map_or((usize::MAX, usize::MAX), |link| link.largest_batch());
@@ -151,6 +150,16 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         self.reader.restore_fetch(fetch);
         self.fills_light_queues = Some(fills);
         self.batcher.fill_light_queues(fills);
+        Ok(())
+    }
+
+    async fn look_at_batch_properties(&mut self) -> Result<(), PartitionExit> {
+        let (asked, mut fetch) = (Box::pin(self.writer.sink.batch_properties()), self.reader.take_fetch());
+        let properties = self.job.stop.unless_stopped(beside(asked, fetch.complete())).await?;
+        self.reader.restore_fetch(fetch);
+        if let Some(properties) = properties {
+            self.batcher.add_in_batches(properties);
+        }
         Ok(())
     }
 
@@ -286,9 +295,12 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
             }
         }
         self.mark_covered();
-        if self.writer.verified_connection() != Some(connection) && self.fills_light_queues == Some(false) {
-            // The broker may have restarted with other settings.
-            self.look_at_light_queues().await?;
+        if self.writer.verified_connection() != Some(connection) {
+            // The broker may have restarted with other settings, or as another release.
+            self.look_at_batch_properties().await?;
+            if self.fills_light_queues == Some(false) {
+                self.look_at_light_queues().await?;
+            }
         }
         self.writer.verified(connection, &resumed, cause);
         self.writer.end_watch_if_due(recovery_began).await;
@@ -372,7 +384,7 @@ fn passed_over(partition: &Partition) -> Vec<i64> {
 }
 
 /// Polls `other` until `work` completes.
-async fn beside<T>(work: impl Future<Output = T>, other: impl Future<Output = Infallible>) -> T {
+async fn beside<T>(work: impl Future<Output = T>, other: impl Future<Output = !>) -> T {
     tokio::select! {
         biased;
         done = work => done,

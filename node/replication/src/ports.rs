@@ -7,6 +7,7 @@
 use std::future::{Future, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Dispatched, OutgoingBatch, SendOutcome};
 
@@ -156,6 +157,11 @@ pub trait Sink: Queue {
     /// Waits until the quota of the target has room for a send. May be dropped.
     fn wait_for_quota(&self, _message: &OutgoingBatch) -> impl Future<Output = ()> + Send {
         ready(())
+    }
+
+    /// Properties that the broker gives to a single message, but not to those of a batch. `None` if unknown.
+    fn batch_properties(&self) -> impl Future<Output = Option<Bytes>> + Send {
+        ready(None)
     }
 
     /// False if the broker is known to fill no light queues.

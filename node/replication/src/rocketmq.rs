@@ -4,6 +4,7 @@ pub mod selection;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::topic::QueueId;
 use causeway_rocketmq::{Client, Dispatched, OutgoingBatch, Pull, PullRequest, SendOutcome};
@@ -132,6 +133,10 @@ impl Sink for TargetQueue {
 
     async fn wait_for_quota(&self, message: &OutgoingBatch) {
         self.client.wait_for_quota(message).await;
+    }
+
+    async fn batch_properties(&self) -> Option<Bytes> {
+        self.client.batch_properties(&self.queue).await.ok()
     }
 
     async fn fills_light_queues(&self) -> bool {

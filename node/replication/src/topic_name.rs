@@ -33,6 +33,9 @@ const SYSTEM_PREFIX: &str = "rmq_sys_";
 /// Prefix of a consumer group's retry topic.
 pub const RETRY_PREFIX: &str = "%RETRY%";
 
+/// Follows the name of a cluster in that of the topic for its replies.
+pub const REPLY_SUFFIX: &str = "_REPLY_TOPIC";
+
 /// Prefix of a light queue.
 pub(crate) const LIGHT_QUEUE_PREFIX: &str = "%LMQ%";
 

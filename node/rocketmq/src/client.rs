@@ -34,6 +34,7 @@ use crate::wire::frame::{Fields, Frame, Serialization};
 
 pub(crate) mod access;
 pub(crate) mod accounts;
+mod batch_properties;
 mod batches;
 pub(crate) mod broker;
 pub(crate) mod clock;

@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use tokio::sync::{Mutex, OnceCell, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -88,6 +88,8 @@ pub(crate) struct Session {
     pub(crate) identity: OnceCell<Option<String>>,
     /// Release of the broker, once it has responded; `None` if it reports none.
     pub(crate) release: OnceCell<Option<Release>>,
+    /// Properties that the broker leaves to the sender of a batch, once it was asked.
+    pub(crate) batch_properties: OnceCell<Bytes>,
     opened: Instant,
     /// Time of the last use, in milliseconds since `opened`.
     used: AtomicU64,
@@ -109,8 +111,8 @@ impl Session {
         let reader = tokio::spawn(receive(read, Arc::clone(&pending))).abort_handle();
         let writer = Mutex::new(Some(Writer { side: write, head: BytesMut::new(), partial_frame: false }));
         let (identity, opened, used) = (OnceCell::new(), Instant::now(), AtomicU64::new(0));
-        let (turns, release) = (Turns::default(), OnceCell::new());
-        Ok(Self { pending, writer, turns, reader, held, generation, identity, release, opened, used })
+        let (turns, release, batch_properties) = (Turns::default(), OnceCell::new(), OnceCell::new());
+        Ok(Self { pending, writer, turns, reader, held, generation, identity, release, batch_properties, opened, used })
     }
 
     /// The number passed to [`Self::open`].

@@ -271,7 +271,6 @@ pub(crate) fn begin(bytes: &[u8], most: usize) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
     use super::*;

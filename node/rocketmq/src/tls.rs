@@ -10,7 +10,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -76,7 +75,7 @@ impl fmt::Debug for Connector {
 impl Connector {
     /// Reads the files and builds the configuration. Offers `protocols` by ALPN, in order of preference.
     pub(crate) fn new(settings: &TlsSettings, protocols: &[&str]) -> Result<Self, Error> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = causeway_host::crypto_provider();
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| fault("protocol versions", error))?;

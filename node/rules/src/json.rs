@@ -14,7 +14,7 @@ use std::fmt;
 use serde_json::value::RawValue;
 
 pub(crate) use document::Document;
-pub(crate) use path_text::PathText;
+pub use path_text::PathText;
 
 mod document;
 mod parser;

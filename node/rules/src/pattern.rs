@@ -153,6 +153,18 @@ impl Pattern {
         self.tests.iter().filter_map(|test| absent(&test.path))
     }
 
+    /// The fields that it tests.
+    pub fn paths(&self) -> impl Iterator<Item = &[Step]> {
+        self.tests.iter().map(|test| &*test.path)
+    }
+
+    /// True unless the known fields of an event rule it out.
+    pub fn may_match(&self, event: &impl Fields, is_known: impl Fn(&[Step]) -> bool) -> bool {
+        self.tests.iter().filter(|test| is_known(&test.path)).all(|test| {
+            event.field(&test.path).map_or(true, |field| test.any_of.holds(field.as_ref(), test.is_property))
+        })
+    }
+
     /// Tests an event.
     ///
     /// # Errors

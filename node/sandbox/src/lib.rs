@@ -21,7 +21,6 @@ use std::process::ExitCode;
 use clap::Parser as _;
 
 /// Runs the sandbox with the arguments of the process.
-#[must_use]
 pub fn main() -> ExitCode {
     let arguments = arguments::Arguments::parse();
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {

@@ -13,7 +13,7 @@ use causeway_dr::monitor::results::LinkMonitor;
 use causeway_dr::moves::{deadline, driver};
 use causeway_dr::sites::{next_stage, stage_timer};
 use causeway_dr::topics::{self, refill};
-use causeway_dr::{chores, delayed, failover_rule, monitor, offsets, settings, settings_sync};
+use causeway_dr::{chores, delayed, failover_rule, monitor, offsets, roll_call, settings, settings_sync};
 use causeway_replication::clock;
 use causeway_replication::lease::Lease;
 use causeway_runtime::connections::{ClientPool, refusals};
@@ -163,6 +163,7 @@ impl Background {
         self.keep(table::RECALLS, |on| delayed::recalls::repeat(on.cluster.watch(), on.config.node.id, on.instances));
         self.keep(table::DEADLINES, |on| deadline::enforce(on.cluster, clock::now()));
         self.keep(table::LINK_CHORES, |on| on_own_thread(|| chores::keep(on.cluster, on.dr)));
+        self.keep(table::ROLL_CALLS, |on| on_own_thread(|| roll_call::keep(on.cluster, on.dr)));
         self.keep(table::NEXT_STAGE, |on| {
             on_own_thread(|| {
                 next_stage::keep_checking(on.dr, Automation { cluster: Arc::new(on.cluster), user: next_stage::USER })

@@ -155,7 +155,6 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::convert::Infallible;
 
     use tokio::time::{sleep, timeout};
 
@@ -224,7 +223,7 @@ mod tests {
     async fn one_late_answer_makes_nobody_silent_and_who_talks_again_is_shown_again() {
         let boards = boards();
         let asked = Cell::new(0_u32);
-        let answers = async |_: NodeId, _| -> Result<Vec<u8>, Infallible> {
+        let answers = async |_: NodeId, _| -> Result<Vec<u8>, !> {
             asked.set(asked.get() + 1);
             match asked.get() {
                 3 => sleep(REQUEST_TIMEOUT - Duration::from_millis(10)).await,

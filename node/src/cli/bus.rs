@@ -98,6 +98,7 @@ impl Noun {
             Some(_) => format!("{} {name} is changed", self.word()),
         };
         said.extend(after.webhook_path.map(|path| format!("\n  address  {}{path}", session.api.address())));
+        said.extend(after.warnings.iter().map(|warning| format!("\n  warning: {warning}")));
         said.extend((!next.is_empty()).then(|| format!("\n  {next}")));
         done(session, &answer, said)
     }

@@ -12,7 +12,7 @@ use causeway_admin::http::tls::Certificate;
 use causeway_admin::instances::probe;
 use causeway_admin::settings::HttpSection;
 use causeway_api::{InstanceTest, InstanceView};
-use causeway_cluster::transport::Tls;
+use causeway_cluster::transport::{Tls, TlsFileError};
 use causeway_core::clock::timestamp;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::format::time;
@@ -23,6 +23,7 @@ use causeway_runtime::connections::ClientPool;
 use causeway_runtime::secrets::{KEY_FILE, SecretStore};
 use serde_json::{Value, json};
 
+use crate::app::name_server;
 use crate::cli::args::{Format, Shared};
 use crate::cli::exit::{Exit, Failure, read};
 use crate::cli::http::{Api, segment};
@@ -60,6 +61,7 @@ pub fn check(path: Option<&Path>, offline: bool, shared: &Shared, screen: &mut S
         checks.extend(key_file(&config.node.data_directory));
         checks.extend(certificates(&config));
         checks.extend(http_certificate(&config.http));
+        checks.extend(name_server_certificate(&config));
         let (listen, node_runs) = listen(&config.http, shared);
         checks.push(listen);
         if node_runs {
@@ -172,11 +174,20 @@ fn key_file(directory: &Path) -> Option<Check> {
 /// Checks the certificate of the API.
 fn http_certificate(http: &HttpSection) -> Option<Check> {
     let files = http.tls.as_ref()?;
-    let (code, found) = match Certificate::load(files) {
-        Ok(_) => (None, format!("{} can be used", files.certificate_file.display())),
+    Some(server_certificate("certificate of the API", &files.certificate_file, Certificate::load(files)))
+}
+
+fn name_server_certificate(config: &NodeConfig) -> Option<Check> {
+    let files = config.name_server.as_ref()?.certificate.as_ref()?;
+    Some(server_certificate("certificate of the name server", &files.chain, name_server::certificate(files)))
+}
+
+fn server_certificate(what: &str, file: &Path, loaded: Result<Certificate, TlsFileError>) -> Check {
+    let (code, found) = match loaded {
+        Ok(_) => (None, format!("{} can be used", file.display())),
         Err(error) => (Some(ErrorCode::CertificateUnusable), error.to_string()),
     };
-    Some(Check { what: "certificate of the API".to_owned(), code, found })
+    Check { what: what.to_owned(), code, found }
 }
 
 /// Checks that the address is free. Returns true as well if a node is already running there.

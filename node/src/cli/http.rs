@@ -5,7 +5,6 @@
 //! Proxy settings of the environment are ignored. The size of responses is limited.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_api::error::ErrorAnswer;
@@ -305,7 +304,7 @@ pub fn segment(text: &str) -> String {
 
 /// TLS settings: authorities for the certificate of the node, and the certificate of the user.
 fn tls(base: &str, files: &TlsFiles) -> Result<TlsConfig, Failure> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = causeway_host::crypto_provider();
     let builder = TlsConfig::builder().provider(TlsProvider::Rustls).unversioned_rustls_crypto_provider(provider);
     let file = match &files.authorities {
         Some(file) => file,

@@ -19,7 +19,10 @@ use crate::cli::language::own;
 use crate::cli::rule::rule_text;
 use crate::cli::stream_text::{done, effects, query, shown};
 use crate::cli::table::{Cell, Column, Table};
-use crate::cli::{Session, link_clients, link_drift, link_drill, link_operation, link_queues, readiness, verify_whole};
+use crate::cli::{
+    Session, link_clients, link_drift, link_drill, link_moves, link_offsets, link_operation, link_queues, readiness,
+    verify_whole,
+};
 
 /// Executes the command.
 ///
@@ -42,6 +45,8 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         LinkCommand::Resume { name, change } => set(session, &name, "resume", change.dry_run),
         LinkCommand::Groups { name } => groups(session, &name),
         LinkCommand::Clients { name } => link_clients::execute(session, &name),
+        LinkCommand::Moves { name, wait } => link_moves::execute(session, &name, wait),
+        LinkCommand::TranslateOffsets { name, from, offsets } => link_offsets::execute(session, &name, from, offsets),
         LinkCommand::Readiness { name } => readiness::execute(session, &name),
         LinkCommand::FollowGroup { name, group, change } => {
             let path = format!("{}/groups/{}:follow{}", path(&name), segment(&group), query(change.dry_run));

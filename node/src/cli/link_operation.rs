@@ -114,6 +114,9 @@ fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Re
         session.screen.line(rest.why);
     }
     if primary == *to && (is_usable || is_abort) {
+        if !is_abort {
+            session.screen.remark(format!("see which applications arrive: causeway link moves {name} --wait"));
+        }
         return Ok(Exit::Done);
     }
     let (why, advice) = match unfinished {
@@ -136,9 +139,23 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
         session.screen.json(&answer);
         return Ok(Exit::Done);
     }
-    let Divergence { instance, queues, has_more, open_transactions } = session.api.read(&answer)?;
+    let Divergence { instance, queues, has_more, open_transactions, discarded_transactions } =
+        session.api.read(&answer)?;
+    let discarded = discarded_transactions.filter(|count| *count > 0);
+    if let Some(count) = discarded {
+        session.screen.line(format!(
+            "{instance} has discarded {}, because no producer answered its checks: send them again from its topic \
+             TRANS_CHECK_MAX_TIME_TOPIC if they were committed",
+            counted(count, "transaction")
+        ));
+    }
+    if discarded_transactions.is_none() && open_transactions.is_some() {
+        session.screen.line(format!("it is unknown whether {instance} has discarded transactions"));
+    }
     match open_transactions {
-        Some(0) if queues.is_empty() => session.screen.line(format!("{instance} has nothing that waits to be copied")),
+        Some(0) if queues.is_empty() && discarded.is_none() => {
+            session.screen.line(format!("{instance} has nothing that waits to be copied"))
+        }
         Some(0) => {}
         Some(open) => session.screen.line(format!(
             "keep a producer of each group at {instance} until it has decided {}",

@@ -1,6 +1,5 @@
 //! Parses values of options: ends of streams, positions, partitions, secrets.
 
-use std::convert::Infallible;
 use std::error::Error as _;
 use std::num::{IntErrorKind, ParseIntError};
 
@@ -181,7 +180,7 @@ pub fn start_text(position: StartPosition) -> String {
 /// # Errors
 /// None, because an error would be shown with the text that was typed. Users of the argument reject
 /// [`SecretArgument::Unfit`].
-pub fn secret(text: &str) -> Result<SecretArgument, Infallible> {
+pub fn secret(text: &str) -> Result<SecretArgument, !> {
     Ok(match (text, parse_reference(text), text.parse()) {
         ("stdin", ..) => SecretArgument::StandardInput,
         (_, Ok(_), Ok(reference)) => SecretArgument::Reference(reference),

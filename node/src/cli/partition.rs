@@ -121,6 +121,7 @@ fn cells(partition: &PartitionView, names: &BTreeMap<NodeId, Name>, wide: bool, 
 /// Path by which the source is read.
 fn path(partition: &PartitionView, names: &BTreeMap<NodeId, Name>) -> String {
     match partition.figures.as_ref().and_then(|figures| Some((figures.read_path?, figures.relay))) {
+        None if partition.figures.as_ref().is_some_and(|figures| figures.dormant) => "none: dormant".to_owned(),
         None => UNKNOWN.to_owned(),
         Some((ReadPathView::Direct, _)) => "direct".to_owned(),
         Some((ReadPathView::Relay, None)) => "through a node".to_owned(),

@@ -25,6 +25,8 @@ pub const PARTITION_KEY: &str = "partitionkey";
 pub const REPLAY: &str = "replayname";
 /// Type of the events of a RocketMQ source.
 pub const ROCKETMQ_TYPE: &str = "mq:Topic:SendMessage";
+/// The property of a RocketMQ message that selects its queue.
+pub const SHARDING_KEY: &str = "__SHARDINGKEY";
 /// Type of the events of a Kafka source.
 pub const KAFKA_TYPE: &str = "alikafka:Topic:Message";
 /// Ending of a member beside a value in base64: `bodyEncoding` beside `body`. Its value is `base64`.
@@ -32,6 +34,12 @@ pub const ENCODING_SUFFIX: &str = "Encoding";
 
 /// Ending of a member beside JSON that had white space around it: `["", "\n"]`.
 pub const PADDING_SUFFIX: &str = "Padding";
+
+/// Counts as such white space.
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// Header of a Kafka record with the [`HOPS`] of its event.
+pub const HOPS_HEADER: &str = "causeway-event-hops";
 
 /// Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +124,17 @@ impl Event {
         self.attribute(PARTITION_KEY).or_else(|| self.attribute("source")).unwrap_or_default()
     }
 
+    /// The key of a Kafka record, the sharding key of a RocketMQ message, or else `partitionkey`.
+    #[must_use]
+    pub fn finest_order_key(&self) -> Option<Cow<'_, str>> {
+        let own = match self.attribute("type").as_deref() {
+            Some(KAFKA_TYPE) => self.raw(&["data".into(), "key".into()]),
+            Some(ROCKETMQ_TYPE) => self.raw(&["data".into(), "systemProperties".into(), SHARDING_KEY.into()]),
+            _ => None,
+        };
+        own.map(plain).or_else(|| self.attribute(PARTITION_KEY))
+    }
+
     #[must_use]
     pub fn hops(&self) -> u32 {
         self.attribute(HOPS).and_then(|hops| hops.parse().ok()).unwrap_or(0)
@@ -130,6 +149,22 @@ impl Event {
 
     /// JSON text of the value at a path, exactly as it is stored.
     pub(crate) fn raw(&self, path: &[Step]) -> Option<&str> {
+        self.written_at(path).or_else(|| self.kafka_header(path))
+    }
+
+    /// `$.data.headers.NAME` is the last header of a Kafka record with that name.
+    fn kafka_header(&self, path: &[Step]) -> Option<&str> {
+        let [data, headers, name] = path else { return None };
+        if (data.member(), headers.member()) != (Some("data"), Some("headers")) || !self.is_kafka_record() {
+            return None;
+        }
+        let all = self.written_at(&[data.clone(), headers.clone(), headers.clone()])?;
+        let all: Vec<&RawValue> = serde_json::from_str(all).ok()?;
+        let is_named = |header: &&str| member(header, "key").map(plain).as_deref() == name.member();
+        member(all.into_iter().map(RawValue::get).rfind(is_named)?, "value")
+    }
+
+    fn written_at(&self, path: &[Step]) -> Option<&str> {
         let Some((first, rest)) = path.split_first() else { return Some(&self.text) };
         rest.iter().try_fold(self.member(first.member()?)?, |text, step| {
             let elements = || serde_json::from_str::<Vec<&RawValue>>(text).ok();
@@ -331,6 +366,15 @@ mod tests {
         }
         let binary = Event::read(br#"{"id":"1","data_base64":"AP8="}"#).unwrap();
         assert!(binary.render(&template).unwrap_err().contains("bytes"));
+    }
+
+    #[test]
+    fn a_header_of_a_kafka_record_is_read_by_its_name() {
+        let headers = r#"{"headers":[{"key":"a","value":"1"},{"key":"b","value":"2"},{"key":"a","value":"3"}]}"#;
+        let event = format!(r#"{{"id":"1","type":"{KAFKA_TYPE}","data":{{"headers":{headers}}}}}"#);
+        let event = Event::read(event.as_bytes()).unwrap();
+        assert_eq!(["a", "c"].map(|name| event.render(&path(&format!("$.data.headers.{name}"))).unwrap()), ["3", ""]);
+        assert_eq!(Pattern::compile_for_bus(r#"{"data":{"headers":{"b":["2"]}}}"#).unwrap().matches(&event), Ok(true));
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! Nothing here retries. After a failure the caller asks for the topic's leaders again, over new connections.
 
 mod connection;
+mod group;
+mod reader;
 mod records;
 mod source;
 mod target;
@@ -17,9 +19,10 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{MetadataRequest, TopicName};
 use rustls::ClientConfig;
 
-use self::connection::{Connection, Sasl};
+use self::connection::{Connection, Request, Sasl};
+pub use self::reader::KafkaReader;
 pub use self::records::KafkaRecord;
-pub use self::source::{Fetched, KafkaPartition, Start};
+pub use self::source::{Fetch, Fetched, KafkaPartition, Start};
 pub(crate) use self::target::open;
 use crate::Outcome;
 use crate::guard::{Address, Guard};
@@ -32,13 +35,15 @@ pub struct KafkaCluster {
     /// At least one.
     bootstrap: Vec<Address>,
     tls: Option<Arc<ClientConfig>>,
-    sasl: Option<Sasl>,
+    sasl: Option<Arc<Sasl>>,
 }
 
 /// A topic as a broker has described it.
 pub struct KafkaTopic {
     name: TopicName,
     described: MetadataResponseTopic,
+    /// Empty if the broker does not tell it.
+    pub cluster_id: String,
     /// By partition; none for one without a leader.
     leaders: BTreeMap<i32, Option<Address>>,
 }
@@ -65,7 +70,11 @@ impl KafkaCluster {
         let sasl = if matches!(security_protocol, Some(SaslPlaintext | SaslSsl)) {
             let (user, password) =
                 (parameters.required("username", username), parameters.required("password", password));
-            Some(Sasl { mechanism: sasl_mechanism.unwrap_or(SaslMechanism::Plain), user: user?, password: password? })
+            Some(Arc::new(Sasl {
+                mechanism: sasl_mechanism.unwrap_or(SaslMechanism::Plain),
+                user: user?,
+                password: password?,
+            }))
         } else {
             if username.is_some() {
                 parameters.refuse("security_protocol", "a username needs SASL_PLAINTEXT or SASL_SSL");
@@ -75,7 +84,16 @@ impl KafkaCluster {
         Some(Self { guard: parameters.guard.clone(), bootstrap: bootstrap?, tls, sasl })
     }
 
-    /// Asks all bootstrap servers at once, so that a silent one costs no time. None if the topic does not exist.
+    /// Asks all bootstrap servers at once, so that a silent one costs no time.
+    async fn ask_any<R: Request>(&self, request: &R, newest: i16) -> Result<R::Response, Outcome> {
+        let mut asks = Vec::new();
+        for address in &self.bootstrap {
+            asks.push(Box::pin(async move { Connection::open(self, address).await?.call(request, newest).await }));
+        }
+        select_ok(asks).await.map(|(answer, _)| answer)
+    }
+
+    /// None if the topic does not exist.
     ///
     /// # Errors
     /// The reason why none answers.
@@ -83,11 +101,7 @@ impl KafkaCluster {
         let name = TopicName(topic.to_owned().into());
         let wanted = vec![MetadataRequestTopic::default().with_name(Some(name.clone()))];
         let request = &MetadataRequest::default().with_topics(Some(wanted)).with_allow_auto_topic_creation(false);
-        let mut asks = Vec::new();
-        for address in &self.bootstrap {
-            asks.push(Box::pin(async move { Connection::open(self, address).await?.call(request, 12).await }));
-        }
-        let (mut answer, _) = select_ok(asks).await?;
+        let mut answer = self.ask_any(request, 12).await?;
         let exists = |topic: &MetadataResponseTopic| topic.error_code != ResponseError::UnknownTopicOrPartition.code();
         let Some(described) = answer.topics.pop().filter(exists) else { return Ok(None) };
         judge(described.error_code).map_err(|failure| Outcome::blocked(failure.text()))?;
@@ -96,7 +110,8 @@ impl KafkaCluster {
             Some(Address { host: broker.host.to_ascii_lowercase(), port: broker.port.try_into().ok()? })
         };
         let leaders = described.partitions.iter().map(|each| (each.partition_index, address(each.leader_id))).collect();
-        Ok(Some(KafkaTopic { name, described, leaders }))
+        let cluster_id = answer.cluster_id.as_deref().unwrap_or_default().to_owned();
+        Ok(Some(KafkaTopic { name, described, cluster_id, leaders }))
     }
 
     /// Like [`Self::find`], for a topic that must exist.
@@ -106,6 +121,14 @@ impl KafkaCluster {
     pub async fn topic(&self, topic: &str) -> Result<KafkaTopic, Outcome> {
         self.find(topic).await?.ok_or_else(|| missing_topic(topic))
     }
+}
+
+/// # Errors
+/// The rule for names of topics, if this one breaks it.
+pub fn check_topic(name: &str) -> Result<(), &'static str> {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let is_valid = (1..=249).contains(&name.len()) && name.bytes().all(is_legal);
+    is_valid.then_some(()).ok_or("a Kafka topic is 1 to 249 letters, digits, '.', '_' or '-'")
 }
 
 #[must_use]
@@ -125,6 +148,12 @@ impl KafkaTopic {
         Some(self.described.topic_id.as_u64_pair().1.cast_signed()).filter(|id| *id != 0)
     }
 
+    /// Grows with each election in a partition. Brokers tell it from Kafka 2.1 on, and it is -1 before.
+    #[must_use]
+    pub fn leader_epoch(&self, partition: i32) -> i32 {
+        self.described.partitions.iter().find(|each| each.partition_index == partition).map_or(-1, |it| it.leader_epoch)
+    }
+
     fn leader(&self, partition: i32) -> Result<&Address, Outcome> {
         let leader = self
             .leaders
@@ -140,12 +169,17 @@ fn judge(code: i16) -> Result<(), Outcome> {
     let Some(error) = Code::try_from_code(code) else { return Ok(()) };
     let why = format!("[{code}]{error}");
     Err(match error {
-        Code::MessageTooLarge | Code::RecordListTooLarge | Code::InvalidRecord | Code::InvalidTimestamp => {
-            Outcome::Split(why)
-        }
+        // Before Kafka 2.4, an invalid record is called corrupt.
+        Code::MessageTooLarge
+        | Code::RecordListTooLarge
+        | Code::InvalidRecord
+        | Code::CorruptMessage
+        | Code::InvalidTimestamp => Outcome::Split(why),
         Code::TopicAuthorizationFailed
+        | Code::GroupAuthorizationFailed
         | Code::ClusterAuthorizationFailed
         | Code::InvalidTopicException
+        | Code::UnsupportedCompressionType
         | Code::SaslAuthenticationFailed
         | Code::UnsupportedSaslMechanism
         | Code::IllegalSaslState => Outcome::blocked(why),

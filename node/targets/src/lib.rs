@@ -16,6 +16,7 @@ mod http_client;
 #[cfg(feature = "kafka")]
 pub mod kafka;
 pub mod kinds;
+pub mod mirror;
 #[cfg(feature = "mysql")]
 mod mysql;
 pub mod parameters;
@@ -72,6 +73,8 @@ pub trait Target: Send + Sync {
 pub enum Outcome {
     /// The target took it, with this answer.
     Done(Cow<'static, str>),
+    /// The target has nothing to do for it, for this reason. It counts as filtered.
+    Ignored(&'static str),
     /// Another attempt may succeed.
     Again {
         why: String,
@@ -125,6 +128,7 @@ impl Outcome {
     pub fn text(&self) -> &str {
         match self {
             Self::Done(answer) => answer,
+            Self::Ignored(why) => why,
             Self::Again { why, .. } | Self::Split(why) | Self::Never(why) | Self::Blocked { why, .. } => why,
         }
     }

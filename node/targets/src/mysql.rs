@@ -13,7 +13,7 @@ use crate::endpoint::Endpoint;
 use crate::parameters::Parameters;
 use crate::sessions::{self, Protocol};
 use crate::settings::{Certificates, SqlLogin};
-use crate::sql::{self, Database, Dialect, Failure, Row, Statement, Value};
+use crate::sql::{self, Database, Dialect, Failure, Item, Statement, Step, Value, Writer};
 use crate::{Event, Outcome, Target, tls};
 
 const PORT: u16 = 3306;
@@ -29,13 +29,13 @@ struct Mysql {
     server: Endpoint,
     login: SqlLogin,
     tls: Option<SslOpts>,
-    statement: Arc<Statement>,
+    writer: Writer,
     timeout: Duration,
 }
 
 struct Session {
     connection: Conn,
-    statement: Arc<Statement>,
+    statement: Option<Arc<Statement>>,
     /// Type of the column of each parameter, such as `bigint`; none for one in an expression.
     types: Vec<Option<String>>,
     packet_bytes: usize,
@@ -47,9 +47,9 @@ pub(crate) fn check(parameters: &mut Parameters) {
 
 pub(crate) fn open(parameters: &mut Parameters) -> Option<Box<dyn Target>> {
     let (server, login) = (Endpoint::new(parameters, PORT, PORT), SqlLogin::read(parameters));
-    let (statement, server) = (Statement::new(parameters, Dialect::Mysql)?.into(), server?);
+    let (writer, server) = (Writer::new(parameters, Dialect::Mysql)?, server?);
     let tls = server.tls.as_ref().and(Certificates::read(parameters)).map(tls_options);
-    Some(sessions::target(Mysql { server, login: login?, tls, statement, timeout: parameters.timeout }))
+    Some(sessions::target(Mysql { server, login: login?, tls, writer, timeout: parameters.timeout }))
 }
 
 /// The library makes its own settings. Without `ca_certificate` it trusts the public authorities that it contains too.
@@ -69,7 +69,7 @@ fn tls_options(Certificates { ca_certificate, client_certificate, client_key }: 
 
 impl Protocol for Mysql {
     type Session = Session;
-    type Item = Row;
+    type Item = Item;
 
     const BATCH_SIZE: usize = 128;
 
@@ -77,8 +77,8 @@ impl Protocol for Mysql {
         format!("mysql://{}/{}", self.server.address, self.login.database)
     }
 
-    fn prepare(&self, event: &Event) -> Result<Row, String> {
-        self.statement.row(event)
+    fn prepare(&self, event: &Event) -> Result<Item, String> {
+        self.writer.prepare(event)
     }
 
     async fn connect(&self) -> Result<Session, Outcome> {
@@ -86,13 +86,15 @@ impl Protocol for Mysql {
         let checked = vec![guard.choose(address).await?.ip()];
         // The library takes the process's default, and panics without one if the build has two providers. This fails
         // only when there is a default already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = Arc::unwrap_or_clone(causeway_host::crypto_provider()).install_default();
         let options = OptsBuilder::default()
             .ip_or_hostname(&address.host)
             .tcp_port(address.port)
             .resolved_ips(Some(checked))
             // Otherwise the library asks the server for a Unix socket, and connects to that.
             .prefer_socket(false)
+            // An update that changes nothing counts its row too.
+            .client_found_rows(true)
             .db_name(Some(database))
             .user(Some(username))
             .pass(password.as_ref())
@@ -106,23 +108,26 @@ impl Protocol for Mysql {
                  innodb_lock_wait_timeout = {seconds} /*M!100101 , max_statement_time = {seconds} */"
             );
             connection.query_drop(settings).await?;
-            connection.prep(self.statement.sql(|_| "?".to_owned())).await?;
+            let (statement, mut types) = (self.writer.statement().cloned(), Vec::new());
+            if let Some(statement) = &statement {
+                connection.prep(statement.sql(|_| "?".to_owned())).await?;
+                types = column_types(&mut connection, statement).await?;
+            }
             let packet_bytes = variable(&mut connection, "max_allowed_packet").await?.parse().unwrap_or(usize::MAX);
-            let types = column_types(&mut connection, &self.statement).await?;
-            Ok(Session { connection, statement: Arc::clone(&self.statement), types, packet_bytes })
+            Ok(Session { connection, statement, types, packet_bytes })
         };
         session.await.map_err(|error| sql::without_event(judge(error)))
     }
 
     async fn test(&self, mut session: Session) -> Result<&'static str, Outcome> {
         match &*variable(&mut session.connection, "read_only").await.map_err(judge)? {
-            "0" | "OFF" => Ok("the server accepts the login, and can prepare the statement"),
+            "0" | "OFF" => Ok(self.writer.tested()),
             _ => Err(Outcome::again("the server is read-only")),
         }
     }
 
-    async fn send(&self, session: &mut Session, rows: &[Row]) -> Result<Vec<Outcome>, Outcome> {
-        sql::write(session, rows).await
+    async fn send(&self, session: &mut Session, items: &[Item]) -> Result<Vec<Outcome>, Outcome> {
+        self.writer.write(session, items).await
     }
 }
 
@@ -142,23 +147,29 @@ async fn show(connection: &mut Conn, what: &str, table: &str) -> mysql_async::Re
     }
 }
 
+async fn describe(connection: &mut Conn, table: &str) -> mysql_async::Result<Vec<sql::Column>> {
+    let rows = show(connection, "COLUMNS FROM", table).await?;
+    let definition: String = show(connection, "CREATE TABLE", table).await?.iter().map(|row| text_at(row, 1)).collect();
+    let column = |row: &mysql_async::Row| {
+        let [name, kind, key, extra] = [0, 1, 3, 5].map(|index| text_at(row, index));
+        // MariaDB's JSON is text with this check.
+        let is_json = definition.contains(&format!("json_valid(`{name}`)"));
+        let kind = if is_json { "json" } else { kind.split(['(', ' ']).next().unwrap_or_default() }.to_owned();
+        sql::Column { name, kind, is_key: key == "PRI", is_generated: extra.contains(" GENERATED") }
+    };
+    Ok(rows.iter().map(column).collect())
+}
+
 /// A column that is not found counts as text: a number that is compared with text would be rounded.
 async fn column_types(connection: &mut Conn, statement: &Statement) -> mysql_async::Result<Vec<Option<String>>> {
     let (table, columns) = columns::of(statement);
-    let rows = show(connection, "COLUMNS FROM", &table).await?;
-    let definition: String =
-        show(connection, "CREATE TABLE", &table).await?.iter().map(|row| text_at(row, 1)).collect();
+    let described = describe(connection, &table).await?;
     let type_of = |column| {
-        let row = match column? {
-            Column::Named(name) => rows.iter().find(|row| text_at(row, 0).to_lowercase() == name),
-            Column::At(index) => rows.get(index),
+        let found = match column? {
+            Column::Named(name) => described.iter().find(|column| column.name.to_lowercase() == name),
+            Column::At(index) => described.get(index),
         };
-        match row {
-            None => Some("text".to_owned()),
-            // MariaDB's JSON is text with this check.
-            Some(row) if definition.contains(&format!("json_valid(`{}`)", text_at(row, 0))) => Some("json".to_owned()),
-            Some(row) => text_at(row, 1).split(['(', ' ']).next().map(str::to_owned),
-        }
+        Some(found.map_or("text", |column| &column.kind).to_owned())
     };
     Ok(columns.into_iter().map(type_of).collect())
 }
@@ -199,15 +210,22 @@ fn convert(value: &Value, column: Option<&str>) -> Result<(String, Vec<u8>), Out
 impl Session {
     /// Times and truth values in expressions are text, because a statement may take them apart. With `as_typed` they
     /// are written as for a `DATETIME` and a `BOOLEAN`.
-    fn bind(&self, row: &Row, as_typed: bool) -> Result<(String, Params), Outcome> {
+    fn bind(&self, step: &Step<'_>, as_typed: bool) -> Result<(String, Params), Outcome> {
+        let types = if let Step::Bound(bound) = step { &bound.kinds } else { &self.types };
+        let is_quoted = |index| {
+            self.statement
+                .as_ref()
+                .and_then(|own| own.markers.get(index))
+                .is_some_and(|parts: &Vec<String>| !parts.is_empty())
+        };
         let (mut markers, mut values, mut bytes) = (Vec::new(), Vec::new(), HEAD_BYTES);
-        for (index, (value, quoted)) in row.iter().zip(&self.statement.markers).enumerate() {
+        for (index, value) in step.row().iter().enumerate() {
             let assumed = match value.as_ref().filter(|_| as_typed) {
                 Some(Value::Bool(_)) => Some("tinyint"),
                 Some(value) if value.time().is_some() => Some("datetime"),
-                _ => quoted.first().map(|_| "text"),
+                _ => is_quoted(index).then_some("text"),
             };
-            let column = self.types.get(index).and_then(Option::as_deref).or(assumed);
+            let column = types.get(index).and_then(Option::as_deref).or(assumed);
             let (marker, value) = value.as_ref().map(|value| convert(value, column)).transpose()?.unzip();
             bytes += value.as_ref().map_or(0, Vec::len) + HEAD_BYTES;
             markers.push(marker);
@@ -220,15 +238,19 @@ impl Session {
                 self.packet_bytes
             )));
         }
-        let sql = self.statement.sql(|index| markers.get(index).cloned().flatten().unwrap_or_else(|| "?".to_owned()));
+        let marker = |index: usize| markers.get(index).cloned().flatten().unwrap_or_else(|| "?".to_owned());
+        let sql = match step {
+            Step::Bound(bound) => bound.sql(marker),
+            Step::Row(_) => self.statement.as_ref().map(|statement| statement.sql(marker)).unwrap_or_default(),
+        };
         Ok((sql, if values.is_empty() { Params::Empty } else { Params::Positional(values) }))
     }
 
     /// A row fails only by the present types of its columns: the table may have been altered.
-    async fn execute(&mut self, row: &Row) -> Result<(), Outcome> {
+    async fn execute_one(&mut self, row: &Step<'_>) -> Result<(), Outcome> {
         let result = self.execute_with_known_types(row).await;
-        if matches!(result, Err(Outcome::Never(_))) {
-            let types = column_types(&mut self.connection, &self.statement).await;
+        if let (Err(Outcome::Never(_)), Some(statement)) = (&result, &self.statement) {
+            let types = column_types(&mut self.connection, statement).await;
             let types = types.map_err(|error| sql::without_event(judge(error)))?;
             if types != self.types {
                 self.types = types;
@@ -238,7 +260,7 @@ impl Session {
         result
     }
 
-    async fn execute_with_known_types(&mut self, row: &Row) -> Result<(), Outcome> {
+    async fn execute_with_known_types(&mut self, row: &Step<'_>) -> Result<(), Outcome> {
         let (sql, values) = self.bind(row, false)?;
         match self.connection.exec_drop(sql, values).await {
             Err(mysql_async::Error::Server(refusal)) if WRONG_VALUE.contains(&refusal.code) => {
@@ -251,16 +273,24 @@ impl Session {
 }
 
 impl Database for Session {
-    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
-        let failed = |error| Failure { row: None, outcome: judge(error) };
-        self.connection.query_drop("BEGIN").await.map_err(failed)?;
-        for (number, row) in rows.iter().enumerate() {
-            if let Err(outcome) = self.execute(row).await {
-                self.connection.query_drop("ROLLBACK").await.map_err(failed)?;
-                return Err(Failure { row: Some(number), outcome });
-            }
+    async fn begin(&mut self) -> Result<(), Outcome> {
+        self.query("BEGIN").await.map(drop).map_err(sql::without_event)
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Vec<String>, Outcome> {
+        Ok(self.connection.query(sql).await.map_err(judge)?.iter().map(|row| text_at(row, 0)).collect())
+    }
+
+    async fn columns(&mut self, table: &str) -> Result<Vec<sql::Column>, Outcome> {
+        describe(&mut self.connection, table).await.map_err(judge)
+    }
+
+    async fn execute(&mut self, steps: &[Step<'_>]) -> Result<(), Failure> {
+        for (number, step) in steps.iter().enumerate() {
+            let result = self.execute_one(step).await.and_then(|()| step.expect(self.connection.affected_rows()));
+            result.map_err(|outcome| Failure { at: Some(number), outcome })?;
         }
-        self.connection.query_drop("COMMIT").await.map_err(failed)
+        Ok(())
     }
 }
 
@@ -269,8 +299,9 @@ fn judge(error: mysql_async::Error) -> Outcome {
         mysql_async::Error::Server(refusal) => {
             let why = format!("[{}]{}", refusal.code, refusal.message);
             match refusal.code {
-                // A large row, truncated data, a wrong value and a violated check, whose states are general ones.
-                1118 | 1265 | 1300 | 1366 | 3819 => Outcome::Never(why),
+                // A large row, truncated data, a letter outside a collation, a wrong value, a wrong argument and a
+                // violated check, whose states are general ones.
+                1118 | 1265 | 1267 | 1300 | 1366 | 1411 | 3819 => Outcome::Never(why),
                 // AUTO_INCREMENT is at its end.
                 167 => Outcome::again(why),
                 _ => sql::judge(&refusal.state, why),

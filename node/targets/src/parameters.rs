@@ -59,6 +59,8 @@ pub struct Parameters {
     pub guard: Guard,
     /// False for a target that an earlier release has created: it tells events apart by their ids alone.
     pub keyed_by_source: bool,
+    /// Tells the target from all others, also from an earlier one with its name. Empty while it is only checked.
+    pub owner: String,
     /// Time after which the caller gives an attempt up.
     pub timeout: Duration,
     pub faults: Vec<Fault>,
@@ -67,7 +69,14 @@ pub struct Parameters {
 impl Parameters {
     #[must_use]
     pub fn new(values: Vec<Value>, guard: Guard) -> Self {
-        Self { values, guard, keyed_by_source: false, timeout: Duration::from_secs(30), faults: Vec::new() }
+        Self {
+            values,
+            guard,
+            keyed_by_source: false,
+            owner: String::new(),
+            timeout: Duration::from_secs(30),
+            faults: Vec::new(),
+        }
     }
 
     pub fn refuse(&mut self, parameter: &str, message: impl Into<String>) {

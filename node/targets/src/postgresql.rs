@@ -4,7 +4,9 @@
 //! session of the server, where the same name may stand for another statement.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -12,6 +14,7 @@ use futures::future::join_all;
 use rustls::ClientConfig;
 use serde_json::value::RawValue;
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::types::{Format, IsNull, Kind, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
@@ -21,7 +24,7 @@ use crate::endpoint::Endpoint;
 use crate::parameters::Parameters;
 use crate::sessions::{self, Protocol};
 use crate::settings::SqlLogin;
-use crate::sql::{self, Database, Dialect, Failure, Row, Statement, Value};
+use crate::sql::{self, Column, Database, Dialect, Failure, Item, Statement, Step, Value, Writer};
 use crate::{Event, Outcome, Target, with_causes};
 
 const PORT: u16 = 5432;
@@ -33,13 +36,15 @@ const JOINED_ROWS: usize = 16;
 struct Postgresql {
     server: Endpoint,
     login: SqlLogin,
-    statement: Statement,
+    writer: Writer,
     timeout: Duration,
 }
 
 struct Session {
     client: Client,
     begin: String,
+    statement: Option<Arc<Statement>>,
+    /// Empty without a statement.
     sql: String,
     /// The statement for [`JOINED_ROWS`] rows, if there is one.
     joined_sql: Option<String>,
@@ -52,18 +57,13 @@ pub(crate) fn check(parameters: &mut Parameters) {
 
 pub(crate) fn open(parameters: &mut Parameters) -> Option<Box<dyn Target>> {
     let (server, login) = (Endpoint::new(parameters, PORT, PORT), SqlLogin::read(parameters));
-    let statement = Statement::new(parameters, Dialect::Postgresql);
-    Some(sessions::target(Postgresql {
-        server: server?,
-        login: login?,
-        statement: statement?,
-        timeout: parameters.timeout,
-    }))
+    let writer = Writer::new(parameters, Dialect::Postgresql);
+    Some(sessions::target(Postgresql { server: server?, login: login?, writer: writer?, timeout: parameters.timeout }))
 }
 
 impl Protocol for Postgresql {
     type Session = Session;
-    type Item = Row;
+    type Item = Item;
 
     const BATCH_SIZE: usize = 64 * JOINED_ROWS;
 
@@ -71,8 +71,8 @@ impl Protocol for Postgresql {
         format!("postgresql://{}/{}", self.server.address, self.login.database)
     }
 
-    fn prepare(&self, event: &Event) -> Result<Row, String> {
-        self.statement.row(event)
+    fn prepare(&self, event: &Event) -> Result<Item, String> {
+        self.writer.prepare(event)
     }
 
     async fn connect(&self) -> Result<Session, Outcome> {
@@ -97,17 +97,15 @@ impl Protocol for Postgresql {
         };
         // The server does not notice a client that has given up while a statement waits.
         let begin = format!("BEGIN; SET LOCAL statement_timeout = {}", self.timeout.as_millis());
-        Ok(Session {
-            client,
-            begin,
-            sql: self.statement.sql(marker),
-            joined_sql: self.statement.sql_for_rows(JOINED_ROWS, marker),
-            _connection: connection,
-        })
+        let statement = self.writer.statement().cloned();
+        let sql = statement.as_ref().map(|statement| statement.sql(marker)).unwrap_or_default();
+        let joined_sql = statement.as_ref().and_then(|statement| statement.sql_for_rows(JOINED_ROWS, marker));
+        Ok(Session { client, begin, statement, sql, joined_sql, _connection: connection })
     }
 
-    async fn test(&self, session: Session) -> Result<&'static str, Outcome> {
-        drop(session.begin(&session.sql).await?);
+    async fn test(&self, mut session: Session) -> Result<&'static str, Outcome> {
+        session.begin().await?;
+        drop(session.client.prepare(&session.sql).await.map_err(without_event)?);
         let answer =
             session.client.simple_query("SHOW transaction_read_only; ROLLBACK").await.map_err(without_event)?;
         if answer
@@ -116,20 +114,11 @@ impl Protocol for Postgresql {
         {
             return Err(Outcome::again("the server is read-only"));
         }
-        Ok("the server accepts the login, and can prepare the statement")
+        Ok(self.writer.tested())
     }
 
-    async fn send(&self, session: &mut Session, rows: &[Row]) -> Result<Vec<Outcome>, Outcome> {
-        let joined = rows.get(..rows.len() - rows.len() % JOINED_ROWS).filter(|joined| !joined.is_empty());
-        if let Some((joined, sql)) = joined.zip(session.joined_sql.as_ref()) {
-            match session.execute(sql, joined, JOINED_ROWS).await {
-                Ok(()) => return Ok(Outcome::Done("committed".into()).for_all(joined.len())),
-                Err(Failure { row: None, outcome }) if !matches!(outcome, Outcome::Never(_)) => return Err(outcome),
-                // Single statements find the row that is at fault.
-                Err(_) => {}
-            }
-        }
-        sql::write(session, rows).await
+    async fn send(&self, session: &mut Session, items: &[Item]) -> Result<Vec<Outcome>, Outcome> {
+        self.writer.write(session, items).await
     }
 }
 
@@ -138,37 +127,88 @@ fn marker(index: usize) -> String {
 }
 
 impl Database for Session {
-    async fn transaction(&mut self, rows: &[Row]) -> Result<(), Failure> {
-        self.execute(&self.sql, rows, 1).await
+    async fn begin(&mut self) -> Result<(), Outcome> {
+        self.client.batch_execute(&self.begin).await.map_err(without_event)
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Vec<String>, Outcome> {
+        Ok(self.rows(sql).await?.into_iter().map(|[first]| first).collect())
+    }
+
+    async fn columns(&mut self, table: &str) -> Result<Vec<Column>, Outcome> {
+        let sql = format!(
+            "SELECT attname, typname, attnum = ANY (indkey), to_jsonb(a) ->> 'attgenerated' <> '' FROM pg_attribute a \
+             JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_index ON indrelid = attrelid AND indisprimary \
+             WHERE attrelid = to_regclass('{table}') AND attnum > 0 AND NOT attisdropped"
+        );
+        let column = |[name, kind, key, generated]: [String; 4]| Column {
+            name,
+            kind,
+            is_key: key == "t",
+            is_generated: generated == "t",
+        };
+        Ok(self.rows(&sql).await?.into_iter().map(column).collect())
+    }
+
+    async fn execute(&mut self, steps: &[Step<'_>]) -> Result<(), Failure> {
+        let (calls, mut prepared) = (self.calls(steps), BTreeMap::new());
+        // They have to be dropped before the transaction ends.
+        for (sql, _) in &calls {
+            if !prepared.contains_key(&**sql) {
+                prepared.insert(&**sql, self.client.prepare(sql).await.map_err(without_event)?);
+            }
+        }
+        let mut executions = Vec::with_capacity(calls.len());
+        for (statement, steps) in calls.iter().filter_map(|(sql, steps)| Some((prepared.get(&**sql)?, steps))) {
+            let values = Vec::from_iter(steps.iter().flat_map(Step::row).map(|value| Text(value.as_ref())));
+            // The client sends a request when it is first polled. `unconstrained` keeps that in the order of the rows.
+            executions.push(tokio::task::unconstrained(self.client.execute_raw(statement, values)));
+        }
+        let mut before = 0;
+        for (result, (_, steps)) in join_all(executions).await.into_iter().zip(&calls) {
+            let result = result.map_err(|error| self.refusal(error, steps));
+            if let Err(outcome) = result.and_then(|found| steps.iter().try_for_each(|step| step.expect(found))) {
+                // Without its last row, the first call is made of single statements, which find the row at fault.
+                let at = if before == 0 { steps.len() - 1 } else { before };
+                return Err(Failure { at: Some(at), outcome });
+            }
+            before += steps.len();
+        }
+        Ok(())
     }
 }
 
 impl Session {
-    /// The statement has to be dropped before the transaction ends.
-    async fn begin(&self, sql: &str) -> Result<tokio_postgres::Statement, Outcome> {
-        self.client.batch_execute(&self.begin).await.map_err(without_event)?;
-        self.client.prepare(sql).await.map_err(without_event)
+    /// The first columns of an answer. NULL is empty.
+    async fn rows<const COLUMNS: usize>(&self, sql: &str) -> Result<Vec<[String; COLUMNS]>, Outcome> {
+        let row = |message| {
+            let SimpleQueryMessage::Row(row) = message else { return None };
+            Some(std::array::from_fn(|index| row.try_get(index).ok().flatten().unwrap_or_default().to_owned()))
+        };
+        Ok(self.client.simple_query(sql).await.map_err(judge)?.into_iter().filter_map(row).collect())
     }
 
-    /// One transaction, in which the statement takes so many rows at a time.
-    async fn execute(&self, sql: &str, rows: &[Row], at_once: usize) -> Result<(), Failure> {
-        let failed = |row, error| Failure { row, outcome: judge(error) };
-        let statement = self.begin(sql).await.map_err(|outcome| Failure { row: None, outcome })?;
-        let mut executions = Vec::with_capacity(rows.len() / at_once);
-        for rows in rows.chunks(at_once) {
-            let values: Vec<Text<'_>> = rows.iter().flatten().map(|value| Text(value.as_ref())).collect();
-            // The client sends a request when it is first polled. `unconstrained` keeps that in the order of the rows.
-            executions.push(tokio::task::unconstrained(self.client.execute_raw(&statement, values)));
-        }
-        let results = join_all(executions).await;
-        drop(statement);
-        match results.into_iter().enumerate().find_map(|(number, result)| Some((number, result.err()?))) {
-            None => self.client.batch_execute("COMMIT").await.map_err(|error| failed(None, error)),
-            Some((number, error)) => {
-                self.client.batch_execute("ROLLBACK").await.map_err(|error| failed(None, error))?;
-                Err(failed(Some(number * at_once), error))
-            }
-        }
+    /// The statements to execute, each with the steps whose values it takes.
+    fn calls<'s, 'i>(&'s self, steps: &'s [Step<'i>]) -> Vec<(Cow<'s, str>, &'s [Step<'i>])> {
+        let joined = self.joined_sql.as_ref().map_or(0, |_| steps.len() - steps.len() % JOINED_ROWS);
+        let (joined, single) = steps.split_at(joined);
+        let joined = joined.chunks(JOINED_ROWS).filter_map(|steps| Some((self.joined_sql.as_ref()?.into(), steps)));
+        let single = single.iter().map(|step| {
+            let sql = if let Step::Bound(bound) = step { bound.sql(marker).into() } else { Cow::from(&self.sql) };
+            (sql, std::slice::from_ref(step))
+        });
+        joined.chain(single).collect()
+    }
+
+    /// A column that needs a value and gets none from the statement would fail every event.
+    fn refusal(&self, error: tokio_postgres::Error, steps: &[Step<'_>]) -> Outcome {
+        let refusal = error.as_db_error().filter(|refusal| *refusal.code() == SqlState::NOT_NULL_VIOLATION);
+        let is_left_out = refusal.and_then(|refusal| refusal.column()).is_some_and(|column| match steps.first() {
+            Some(Step::Bound(bound)) => !bound.sql(marker).contains(&format!("\"{column}\"")),
+            Some(Step::Row(row)) => self.statement.as_ref().is_some_and(|statement| statement.leaves_out(column, row)),
+            None => false,
+        });
+        if is_left_out { without_event(error) } else { judge(error) }
     }
 }
 

@@ -4,7 +4,7 @@ mod types;
 
 use causeway_rules::transform::Expression;
 
-pub use self::types::{Body, FromParameter, Key, Number, Pairs, Statuses, Use};
+pub use self::types::{Body, FromParameter, Key, Number, Pairs, Seconds, Statuses, Use};
 use self::types::{choices, settings};
 use crate::parameters::{Parameters, Url};
 
@@ -17,6 +17,8 @@ choices! {
     BulkAction { Index = "index", Create = "create" }
     SecurityProtocol { Plaintext = "PLAINTEXT", Ssl = "SSL", SaslPlaintext = "SASL_PLAINTEXT", SaslSsl = "SASL_SSL" }
     SaslMechanism { Plain = "PLAIN", ScramSha256 = "SCRAM-SHA-256", ScramSha512 = "SCRAM-SHA-512" }
+    Compression { None = "none", Gzip = "gzip", Snappy = "snappy", Lz4 = "lz4", Zstd = "zstd" }
+    ChangeFormat { Canal = "canal", Debezium = "debezium" }
     Addressing { Path = "path", Host = "host" }
     /// Commands that write data. Others could run scripts from events, change the server or block the connection.
     RedisCommand {
@@ -32,6 +34,10 @@ settings! {
     Limits {
         batch_size: Option<Number<1, 10_000>> = Constant since 7,
         timeout_seconds: Option<Number<1, 300>> = Constant since 7,
+        batch_milliseconds: Option<Number<0, 60_000>> = Constant since 8,
+        order_by: Option<Expression> = PerEvent since 8,
+        maximum_retries: Option<Number<0, 10_000>> = Constant since 8,
+        maximum_retry_seconds: Option<Seconds> = Constant since 8,
     }
     ConnectionName { connection: Option<String> = Address ["InstanceId"] }
     Server { address: String = Address ["ConnectionStringAndPort"], tls: bool = Address }
@@ -69,6 +75,7 @@ settings! {
         keys: Option<Expression> = PerEvent,
         tags: Option<Expression> = PerEvent ["tag"],
         sharding_key: Option<Expression> = PerEvent,
+        mirror: bool = Constant since 8,
     }
     Bus { bus: String = Constant ["EventBusName"], body: Body = PerEvent }
 
@@ -80,6 +87,7 @@ settings! {
         query: Option<Expression> = PerEvent ["QueryStringParameters"],
         mode: Option<HttpMode> = Constant since 7,
         final_statuses: Option<Statuses> = Constant since 7,
+        array: bool = Constant since 8,
     }
 
     /// The address of a robot holds its token.
@@ -106,13 +114,15 @@ settings! {
         sasl_mechanism: Option<SaslMechanism> = Address,
     }
     KafkaMessage {
-        topic: String = Constant,
+        topic: Option<String> = Constant,
+        dynamic_topic: Option<Expression> = PerEvent since 8,
         key: Option<Expression> = PerEvent,
         body: Option<Expression> = PerEvent ["Value"],
         headers: Option<Expression> = PerEvent,
         timestamp: Option<Expression> = PerEvent since 7,
         partition: Option<Expression> = PerEvent since 7,
         mirror: bool = Constant since 7,
+        compression: Option<Compression> = Constant ["CompressionType"] since 8,
     }
 
     SqlLogin {
@@ -120,7 +130,12 @@ settings! {
         username: String = Constant ["AccountName", "SaslUser"],
         password: Option<String> = Secret ["AccountPassword", "SaslPassword"],
     }
-    SqlStatement { statement: Expression = PerEvent ["ExecuteSQL"] }
+    SqlStatement {
+        statement: Option<Expression> = PerEvent ["ExecuteSQL"],
+        changes: Option<ChangeFormat> = Constant since 8,
+        table: Option<String> = Constant since 8,
+        once: bool = Constant since 8,
+    }
 
     AmqpLogin {
         username: String = Constant ["AccountName", "SaslUser"],

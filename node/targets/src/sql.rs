@@ -3,7 +3,10 @@
 //! EventBridge fills its templates as text, so people write `'${name}'`. Such a string becomes one parameter, with the
 //! constant text in it. A placeholder that stands alone is NULL if it has no value, with or without quotes.
 
+mod changes;
+mod table;
 mod value;
+mod writer;
 
 use std::cell::LazyCell;
 use std::fmt::Write as _;
@@ -11,11 +14,11 @@ use std::fmt::Write as _;
 use causeway_rules::path::Path;
 use causeway_rules::transform::Expression;
 
-use crate::parameters::Parameters;
-use crate::settings::SqlStatement;
 use crate::{Event, Outcome};
 
+pub(crate) use self::table::Column;
 pub(crate) use self::value::Value;
+pub(crate) use self::writer::{Database, Failure, Item, Step, Writer};
 
 /// Values of the parameters of a statement; none for NULL.
 pub(crate) type Row = Vec<Option<Value>>;
@@ -50,11 +53,6 @@ enum Inside {
 }
 
 impl Statement {
-    pub(crate) fn new(parameters: &mut Parameters, dialect: Dialect) -> Option<Self> {
-        let template = SqlStatement::read(parameters)?.statement;
-        Self::compile(template, dialect).map_err(|why| parameters.refuse("statement", why)).ok()
-    }
-
     pub(crate) fn compile(template: Expression, dialect: Dialect) -> Result<Self, &'static str> {
         let texts =
             template.texts().ok_or("write it as a TEMPLATE: an event may give values, but not the statement")?;
@@ -135,8 +133,7 @@ impl Statement {
 
     /// The statement with a marker for each parameter, by its index.
     pub(crate) fn sql(&self, marker: impl Fn(usize) -> String) -> String {
-        self.before.iter().enumerate().map(|(index, sql)| format!("{sql} {} ", marker(index))).collect::<String>()
-            + &self.end
+        with_markers(&self.before, &self.end, marker)
     }
 
     /// The statement for several rows at once, if that means the same: it is an `INSERT` of one row that has nothing
@@ -155,6 +152,18 @@ impl Statement {
         let width = self.before.len();
         let row = |row: usize| format!("({})", Vec::from_iter((row * width..).take(width).map(&marker)).join(","));
         is_plain.then(|| format!("{head} {}{tail}", Vec::from_iter((0..rows).map(row)).join(",")))
+    }
+
+    /// True if no value of the statement can be for this column: it does not name it, and either lists the columns that
+    /// it fills, or has a value for each parameter.
+    #[cfg(feature = "postgresql")]
+    pub(crate) fn leaves_out(&self, column: &str, row: &Row) -> bool {
+        let sql = self.sql(|_| String::new()).to_lowercase();
+        let is_named = sql
+            .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+            .any(|word| word == column.to_lowercase());
+        let lists_columns = sql.split_once("values").is_some_and(|(head, _)| head.trim_end().ends_with(')'));
+        !is_named && (lists_columns || row.iter().all(Option::is_some))
     }
 
     pub(crate) fn row(&self, event: &Event) -> Result<Row, String> {
@@ -197,34 +206,8 @@ fn begun_by(rest: &str, dialect: Dialect) -> Inside {
     }
 }
 
-/// A transaction that was rolled back.
-pub(crate) struct Failure {
-    /// Number of the row that the server refused, if it was one.
-    pub(crate) row: Option<usize>,
-    pub(crate) outcome: Outcome,
-}
-
-/// A connection to a database.
-pub(crate) trait Database: Send {
-    /// Executes the statement for each row, all in one transaction.
-    fn transaction(&mut self, rows: &[Row]) -> impl Future<Output = Result<(), Failure>> + Send;
-}
-
-/// Writes rows in one transaction. If the database refuses one, only those before it are written.
-pub(crate) async fn write(database: &mut impl Database, mut rows: &[Row]) -> Result<Vec<Outcome>, Outcome> {
-    loop {
-        match database.transaction(rows).await {
-            Ok(()) => return Ok(Outcome::Done("committed".into()).for_all(rows.len())),
-            Err(Failure { row: Some(0), outcome }) => return Ok(vec![outcome]),
-            Err(Failure { row: Some(row), .. }) => rows = rows.get(..row).unwrap_or_default(),
-            // A deferred constraint does not say which row it is about.
-            Err(Failure { outcome: Outcome::Never(_), .. }) if rows.len() > 1 => {
-                rows = rows.get(..1).unwrap_or_default()
-            }
-            Err(Failure { outcome: refused @ Outcome::Never(_), .. }) => return Ok(vec![refused]),
-            Err(Failure { outcome, .. }) => return Err(outcome),
-        }
-    }
+fn with_markers(before: &[String], end: &str, marker: impl Fn(usize) -> String) -> String {
+    before.iter().enumerate().map(|(index, sql)| format!("{sql} {} ", marker(index))).collect::<String>() + end
 }
 
 /// The outcome of a step that involves no event.

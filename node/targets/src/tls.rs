@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, LazyLock};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 pub(crate) use causeway_rocketmq::tls::SYSTEM;
 use causeway_rocketmq::tls::{Verifier, client_identity, explain};
 use rustls::ClientConfig;
@@ -21,8 +23,10 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// PEM, also from a text that has lost its line breaks in a form or on standard input.
+/// PEM, also from a text that has lost its line breaks in a form or on standard input, or is in base64 as a whole.
 pub(crate) fn pem(text: &str) -> Vec<u8> {
+    let decoded = STANDARD.decode(String::from_iter(text.split_whitespace())).ok();
+    let text = decoded.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or(text);
     let line = |part: &str| {
         if part.starts_with("BEGIN ") || part.starts_with("END ") {
             format!("-----{part}-----\n")
@@ -47,7 +51,7 @@ impl Certificates {
         let trusted =
             self.ca_certificate.as_ref().map_or_else(|| SYSTEM_ROOTS.clone(), |text| roots(certificates(text)?));
         let trusted = parameters.checked("ca_certificate", trusted, "write the certificate of an authority as PEM");
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(causeway_host::crypto_provider());
         let builder = builder.with_safe_default_protocol_versions().ok()?.dangerous();
         if self.client_certificate.is_none() && self.client_key.is_none() {
             return Some(builder.with_custom_certificate_verifier(trusted?).with_no_client_auth().into());
@@ -74,4 +78,17 @@ pub(crate) async fn secure(
     let stream =
         TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(|error| failed(&explain(&error)))?;
     Ok(Box::new(stream))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_are_read_in_each_form() {
+        let text = "-----BEGIN CERTIFICATE-----\nAAEC\n-----END CERTIFICATE-----\n";
+        for form in [text.to_owned(), text.replace('\n', " "), STANDARD.encode(text)] {
+            assert_eq!(certificates(&form), Some(vec![vec![0, 1, 2].into()]), "{form}");
+        }
+    }
 }

@@ -18,7 +18,7 @@ use crate::workshop::Workshop;
 fn accept_as(workshop: &Workshop, node: &str, host: &str) -> Result<(), Error> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(workshop.path("ca.pem")).unwrap()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = causeway_host::crypto_provider();
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().unwrap();
     let certificate = CertificateDer::from_pem_file(workshop.path(&format!("{node}.pem"))).unwrap();
     let host = ServerName::try_from(host.to_owned()).unwrap();

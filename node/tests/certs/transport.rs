@@ -238,7 +238,7 @@ async fn a_certificate_that_has_ended_is_shown_refused_and_renewed() {
 #[test]
 fn show_says_of_certificates_that_others_made_what_a_node_would_say() {
     let workshop = Workshop::with_authority();
-    let key = KeyPair::generate().unwrap().serialize_pem();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem();
     bring(&workshop, "n1", &key, |_| ());
     let shown = workshop.done("show");
     assert!(shown.contains("node n1"), "a certificate without purposes is for all of them: {shown}");

@@ -190,7 +190,7 @@ impl<'a> Search<'a> {
                 let (head, rest) = text.split_at(at);
                 let head = self.best(head);
                 // Some format strings begin with their separator.
-                let with_separator = Some(("", rest)).filter(|_| at > 0 && !separator.starts_with(' '));
+                let with_separator = (at > 0 && !separator.starts_with(' ')).then_some(("", rest));
                 for (between, tail) in
                     [(*chinese, rest.strip_prefix(separator).unwrap_or(rest))].into_iter().chain(with_separator)
                 {

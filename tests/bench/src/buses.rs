@@ -1,5 +1,6 @@
 //! Event buses: events a second and CPU into a bus and out of it, and the time from a put to a webhook.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{scope, sleep};
@@ -33,6 +34,9 @@ pub(super) struct Options {
     /// Bytes of an event as it is put
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u64).range(160..=65_536))]
     bytes: u64,
+    /// Measure only the time to a webhook, in turn with this binary, such as that of an earlier release
+    #[arg(long, value_name = "FILE")]
+    other: Option<PathBuf>,
 }
 
 /// The broker and the systems that targets deliver to.
@@ -45,7 +49,7 @@ struct Stage {
 }
 
 pub(super) fn run(options: &Options) -> String {
-    let Options { events, rounds, bytes } = *options;
+    let Options { events, rounds, bytes, .. } = *options;
     let arena = Arena::start(false);
     let kafka = Kafka::start(&["out"]);
     let database = Postgresql::start();
@@ -57,10 +61,20 @@ pub(super) fn run(options: &Options) -> String {
         web: Web::forgetful(|_| Response::new(200, "")),
         bytes: usize::try_from(bytes).unwrap(),
     };
+    if options.other.is_some() {
+        let mut table = Table::new(&["build", "round", "median, µs", "99th percentile, µs"]);
+        for (round, (name, binary)) in
+            (0..=rounds).flat_map(|round| [("other", &options.other), ("this", &None)].map(|build| (round, build)))
+        {
+            let Latency { p50, p99, .. } = stage.latency(&format!("{name}-{round}"), binary.clone());
+            table.row(&[name.to_owned(), round.to_string(), p50.to_string(), p99.to_string()]);
+        }
+        return table.text().to_owned();
+    }
     // The first round warms the servers up.
     // Latency comes first: the servers go on writing to the disk for a while after a flood.
     let latencies =
-        (0..=rounds).map(|round| stage.latency(&format!("latency-{round}"))).collect::<Vec<_>>().split_off(1);
+        (0..=rounds).map(|round| stage.latency(&format!("latency-{round}"), None)).collect::<Vec<_>>().split_off(1);
     let results =
         (0..=rounds).map(|round| stage.round(&format!("round-{round}"), events)).collect::<Vec<_>>().split_off(1);
     let figure = |row: usize, of: fn(&Cost) -> f64| median(results.iter().map(|round| of(&round[row].1)));
@@ -75,7 +89,7 @@ pub(super) fn run(options: &Options) -> String {
     let milliseconds = |micros: i64| format!("{:.1} ms", micros as f64 / 1e3);
     let conditions = format!(
         "{} events to each target, of {bytes} bytes, from {PUBLISHERS} publishers; median of {rounds} rounds. One node, one RocketMQ 5.5.0 \
-         broker, Kafka 4.1.1, PostgreSQL, the publishers and the webhook share the cores ({}). CPU is the node's. Deliveries are \
+         broker, Kafka 4.4.0, PostgreSQL, the publishers and the webhook share the cores ({}). CPU is the node's. Deliveries are \
          recorded for traces.",
         grouped(events),
         processor()
@@ -93,8 +107,8 @@ pub(super) fn run(options: &Options) -> String {
 }
 
 impl Stage {
-    fn node(&self, bus: &str, web: &Web) -> Node {
-        let node = self.arena.node(bus, &NodeSettings::default());
+    fn node(&self, bus: &str, web: &Web, binary: Option<PathBuf>) -> Node {
+        let node = self.arena.node(bus, &NodeSettings { binary, ..NodeSettings::default() });
         succeeded(&node.command(&[
             "target",
             "allow",
@@ -121,7 +135,7 @@ impl Stage {
     }
 
     fn round(&self, bus: &str, events: u64) -> Vec<(String, Cost)> {
-        let mut node = self.node(bus, &self.web);
+        let mut node = self.node(bus, &self.web, None);
         let mut costs = Vec::new();
         for (batch, events) in [(1_000, events * 2), (100, events), (16, events / 2), (1, events / 10)] {
             let name = format!("in, {} in a request", grouped(batch));
@@ -191,14 +205,14 @@ impl Stage {
     }
 
     /// In microseconds, from the time at which each event is due: a slow answer does not hide the events behind it.
-    fn latency(&self, bus: &str) -> Latency {
+    fn latency(&self, bus: &str, binary: Option<PathBuf>) -> Latency {
         let arrivals = Arc::<Mutex<Vec<(u64, Instant)>>>::default();
         let kept = Arc::clone(&arrivals);
         let web = Web::forgetful(move |request| {
             kept.lock().unwrap().push((request.header("x-causeway-event-id").parse().unwrap(), request.at));
             Response::new(200, "")
         });
-        let node = self.node(bus, &web);
+        let node = self.node(bus, &web, binary);
         let target = json!({ "id": "http", "type": "http", "parameters": { "url": web.url("/") } });
         node.post("/v1/rules", &json!({ "bus": bus, "name": "all", "targets": [target] }));
         wait_status(&node, "http", "running", |status| status["state"] == "running");

@@ -8,12 +8,12 @@ use causeway_tests::scenario::build;
 use clap::{Args, Parser, Subcommand};
 
 use super::{api, buses, connections, console, node, partitions, regions, rules, takeover, traces, versions};
-use crate::{assessment, estate};
+use crate::{assessment, estate, pipelines};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks.md");
 
 /// Arguments of the benchmarks that `all` runs.
-const ALL: [&str; 12] = [
+const ALL: [&str; 13] = [
     "node --messages 500000 --rounds 5",
     "regions",
     "partitions",
@@ -26,6 +26,7 @@ const ALL: [&str; 12] = [
     "api",
     "console",
     "buses",
+    "pipelines",
 ];
 
 /// Measures what copying costs. Needs a JDK, and Maven for the first run.
@@ -65,6 +66,8 @@ enum Benchmark {
     Console(console::Options),
     /// Event buses: events a second and CPU in and out, latency
     Buses(buses::Options),
+    /// Event streams: a slow webhook, and memory with many partitions
+    Pipelines,
     /// This tree beside another build: CPU, throughput, memory, a scrape
     Versions(versions::Options),
     /// All of these except the last, one after the other; writes docs/benchmarks.md unless --report names another page
@@ -98,6 +101,7 @@ impl Benchmark {
             Self::Api(options) => ("api", Some(api::run(options))),
             Self::Console(options) => ("console", Some(console::run(options))),
             Self::Buses(options) => ("buses", Some(buses::run(options))),
+            Self::Pipelines => ("pipelines", Some(pipelines::run())),
             Self::Versions(options) => ("versions", Some(versions::run(options))),
             Self::All => unreachable!("it runs the others"),
         }

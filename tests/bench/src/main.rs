@@ -1,7 +1,7 @@
 //! Benchmarks. `causeway-bench NAME` measures one thing and writes its part of `docs/benchmarks.md`.
 //!
 //! One module for each name: [`node`], [`regions`], [`partitions`], [`takeover`], [`rules`], [`connections`],
-//! [`estate`], [`assessment`], [`traces`], [`api`], [`console`], [`buses`], [`versions`].
+//! [`estate`], [`assessment`], [`traces`], [`api`], [`console`], [`buses`], [`pipelines`], [`versions`].
 //!
 //! They share [`command`] (arguments), [`arena`] (copies a topic and measures the cost), [`floor`] (the least work that
 //! copies a topic), [`latency`], and [`causeway_tests::measure`].
@@ -18,6 +18,7 @@ mod floor;
 mod latency;
 mod node;
 mod partitions;
+mod pipelines;
 mod regions;
 mod rules;
 mod takeover;

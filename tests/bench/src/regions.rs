@@ -1,9 +1,11 @@
 //! Two regions with distance between them: copying through the relay, and directly.
 
+mod other;
 mod report;
 mod wan;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -39,6 +41,9 @@ pub(super) struct Options {
     /// Measure only the relay with random bodies, and write no page: for tuning
     #[arg(long)]
     brief: bool,
+    /// Compare the relay with that of this binary instead, and write no page
+    #[arg(long, value_name = "FILE")]
+    other: Option<PathBuf>,
 }
 
 pub(super) fn run(options: &Options) -> Option<String> {
@@ -56,6 +61,10 @@ pub(super) fn run(options: &Options) -> Option<String> {
     let mut wan = Wan::start(folder.path(), options.window << 20);
     eprintln!("loading");
     wan.fill(&many);
+    if let Some(other) = &options.other {
+        println!("{}", other::compare(&mut wan, other, many, (one_way, rounds)));
+        return None;
+    }
     wan.fill(&one);
     eprintln!("founding the clusters");
     let mut relay = wan.relay("relay", &NodeSettings::default());

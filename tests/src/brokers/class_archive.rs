@@ -10,16 +10,11 @@ use std::process::{Command, Stdio};
 
 use super::fetch::once;
 
-/// Options for the JVM of a server with these jars: either to use their archive, or to be able to write it.
-pub(super) fn options(jars: &Path) -> [String; 2] {
-    let archive = archive(jars);
-    let option = if archive.exists() {
-        format!("-XX:SharedArchiveFile={}", archive.display())
-    } else {
-        "-XX:+RecordDynamicDumpInfo".to_owned()
-    };
+/// Options for the JVM of a server with these jars, to use their archive if there is one.
+pub(super) fn options(jars: &Path) -> Vec<String> {
+    let archive = exists(jars).then(|| format!("-XX:SharedArchiveFile={}", archive(jars).display()));
     // Warnings about single classes would fill the output.
-    [option, "-Xlog:cds*=off".to_owned()]
+    archive.into_iter().chain(["-Xlog:cds*=off".to_owned()]).collect()
 }
 
 /// Lets the server with this process id write the archive of its jars, unless there was an attempt before.
@@ -29,9 +24,15 @@ pub(super) fn write(jars: &Path, server: u32) {
         // A JVM crashes with half an archive, so it gets its name when it is whole.
         let new = archive.with_extension("new");
         let mut command = Command::new("jcmd");
-        command.arg(server.to_string()).args(["VM.cds", "dynamic_dump"]).arg(&new).stdin(Stdio::null());
+        // After a dynamic dump, the server's JVM crashes when it links a lambda.
+        command.arg(server.to_string()).args(["VM.cds", "static_dump"]).arg(&new).stdin(Stdio::null());
         if command.output().is_ok_and(|output| output.status.success()) {
             let _ = fs::rename(new, &archive);
+        }
+        // The dump leaves its output in the server's working folder, which is ours.
+        let files = fs::read_dir(".").into_iter().flatten().flatten();
+        for output in files.filter(|file| file.file_name().to_string_lossy().starts_with("java_pid")) {
+            let _ = fs::remove_file(output.path());
         }
     });
 }

@@ -23,24 +23,24 @@ pub(super) fn proxy_jars(version: Version) -> PathBuf {
     if project == version.project() { broker_jars(version) } else { fetch(&format!("proxy-{version}"), project) }
 }
 
-/// Folder with the jars of Apache's Java client 5.5.0. Fetches them the first time.
+/// Folder with the jars of Apache's Java client 5.5.1. Fetches them the first time.
 pub fn client_jars() -> PathBuf {
-    fetch("client-5.5.0", include_str!("../../brokers/client-5.5.0.xml"))
+    fetch("client-5.5.1", include_str!("../../brokers/client-5.5.1.xml"))
 }
 
 /// Folder with the jars of Apache's Java client for gRPC. Fetches them the first time.
 pub fn grpc_client_jars() -> PathBuf {
-    fetch("client-java-5.2.0", include_str!("../../brokers/client-java-5.2.0.xml"))
+    fetch("client-java-5.2.2", include_str!("../../brokers/client-java-5.2.2.xml"))
 }
 
 /// Folder with the jars below the Java SDKs of Alibaba Cloud. Fetches them the first time.
 pub fn sdk_jars() -> PathBuf {
-    fetch("tea-openapi-0.3.15", include_str!("../../brokers/tea-openapi-0.3.15.xml"))
+    fetch("tea-openapi-0.3.20", include_str!("../../brokers/tea-openapi-0.3.20.xml"))
 }
 
 /// Folder with the jars of Apache Kafka. Fetches them the first time.
 pub fn kafka_jars() -> PathBuf {
-    fetch("kafka-4.1.1", include_str!("../../brokers/kafka-4.1.1.xml"))
+    fetch("kafka-4.4.0", include_str!("../../brokers/kafka-4.4.0.xml"))
 }
 
 /// Folder for everything that is fetched or compiled.
@@ -90,7 +90,7 @@ pub fn fetch(name: &str, project: &str) -> PathBuf {
             .stdin(Stdio::null())
             .output()
             .unwrap_or_else(|error| {
-                panic!("the tests run real Apache brokers and need Maven: cannot start `mvn`: {error}. Install a JDK 17 and Maven.")
+                panic!("the tests run real Apache brokers and need Maven: cannot start `mvn`: {error}. Install a JDK 25 and Maven.")
             });
         assert!(
             output.status.success(),

@@ -87,7 +87,7 @@ impl TlsFiles {
         roots.add(CertificateDer::from_pem_file(&self.authority).unwrap()).unwrap();
         let certificate = CertificateDer::from_pem_file(&self.client_certificate).unwrap();
         let key = PrivateKeyDer::from_pem_file(&self.client_key).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = causeway_host::crypto_provider();
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
         Arc::new(config.with_root_certificates(roots).with_client_auth_cert(vec![certificate], key).unwrap())
     }

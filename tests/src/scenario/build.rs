@@ -35,13 +35,7 @@ pub fn ensure() {
 }
 
 fn build(name: &str) {
-    let test = std::env::current_exe().unwrap();
-    // target/<profile>/deps/<test> or target/<profile>/<program>
-    let profile = test
-        .ancestors()
-        .skip(1)
-        .find(|folder| !folder.ends_with("deps") && !folder.ends_with("examples"))
-        .expect("a program lies in a folder");
+    let profile = product::profile_folder();
     let target = profile.parent().expect("a profile lies in a target folder");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests live below the root");
     let binary = profile.join(name);

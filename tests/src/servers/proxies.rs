@@ -47,8 +47,8 @@ pub fn tinyproxy(needs_login: bool) -> Server {
 
 /// Keycloak with one realm, which is called `ops`.
 pub fn keycloak(realm: &serde_json::Value) -> Server {
-    let archive = fetch("keycloak-26.4.7", include_str!("../../brokers/keycloak-26.4.7.xml"))
-        .join("keycloak-quarkus-dist-26.4.7.tar.gz");
+    let archive = fetch("keycloak-26.7.3", include_str!("../../brokers/keycloak-26.7.3.xml"))
+        .join("keycloak-quarkus-dist-26.7.3.tar.gz");
     let mut server = Server::new("keycloak");
     finished(
         Command::new("tar").args(["--strip-components=1", "-xzf", text(&archive), "-C"]).arg(server.path("")),
@@ -64,7 +64,7 @@ pub fn keycloak(realm: &serde_json::Value) -> Server {
         command.env("JAVA", server.path("java")).env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1");
         command
     };
-    finished(script(&server).args(["build", "--db=dev-file"]), "a JDK 17");
+    finished(script(&server).args(["build", "--db=dev-file"]), "a JDK 25");
     let command = |server: &Server| {
         let mut command = script(server);
         command.args([

@@ -39,7 +39,7 @@ impl OpenSearch {
     }
 
     pub fn start_again(&mut self) {
-        let jars = fetch("opensearch-2.19.7", include_str!("../../brokers/opensearch-2.19.7.xml"));
+        let jars = fetch("opensearch-3.10.1", include_str!("../../brokers/opensearch-3.10.1.xml"));
         let classes =
             compiled("search-node", &[("SearchNode.java", include_str!("../../java/SearchNode.java"))], &jars);
         let command = |server: &Server| {

@@ -17,8 +17,8 @@ use super::rotation::RotationPlan;
 use super::slave_reads::{ColdReport, SlaveReadsPlan, TakeoverReport};
 use super::upgrade::UpgradePlan;
 use super::{
-    api_fuzz, chaos, compare, crash, crowd, events, failover, fidelity, follow, ledger, links, masters, promotion,
-    rotation, shapes, slave_reads, sql92, upgrade,
+    api_fuzz, chaos, clients, compare, crash, crowd, events, failover, fidelity, follow, ledger, links, masters,
+    promotion, rotation, shapes, slave_reads, sql92, upgrade,
 };
 use crate::brokers::Version;
 use crate::scenario::build;
@@ -47,6 +47,8 @@ enum Command {
     Shapes(shapes::Options),
     /// Java, Go and Python applications follow switchovers and a failover; needs Go and Python, and prints its report
     Follow(follow::command::Options),
+    /// Services with Spring, Go, C++, gRPC and Flink arrive after each move, or are named; prints its report
+    Clients(clients::command::Options),
     /// Every kind of Java application follows switchovers and a silent region; prints its report
     Ledger(ledger::command::Options),
     /// Compares two dumps of topics that a failed test left behind; exit code 2 when they cannot be read
@@ -177,6 +179,7 @@ pub fn main() -> ExitCode {
         Command::Links(options) => return links::command::run(&options, report.as_deref(), &progress),
         Command::Shapes(options) => return shapes::run(&options, report.as_deref(), &progress),
         Command::Ledger(options) => return ledger::command::run(&options, &progress),
+        Command::Clients(options) => return clients::command::run(&options, &progress),
         Command::Follow(options) => return follow::command::run(&options, &progress),
         Command::All(seed) => all(seed),
         Command::One(soak) => vec![soak],

@@ -104,7 +104,7 @@ pub fn run(plan: &EventsPlan, progress: &mut dyn FnMut(&str)) -> EventsReport {
         // Nodes and targets take turns, so that a short run has both.
         while !publishing.is_finished() {
             sleep(Duration::from_millis(1_000 + random.below(3_000)));
-            if node_kills <= kills.iter().sum() {
+            if node_kills <= kills.iter().sum::<usize>() {
                 let place = busy_node(&members, &mut random);
                 progress(&format!("killing node {}", place + 1));
                 members.kill9(place);

@@ -275,7 +275,18 @@ fn contents(pair: &Pair, source: &Path, target: &Path) -> (Vec<String>, usize) {
     let mut kinds: BTreeMap<String, usize> = BTreeMap::new();
     let mut sequences: BTreeMap<String, i64> = BTreeMap::new();
     let mut fifo = 0;
+    // Brokers add the cluster to a single message from 4.6.0 on, and the others from 5.0.0. A proxy hides those.
+    let mut of_broker = BTreeMap::new();
+    if pair.target.version > Version::V4_5_2 {
+        of_broker.insert("CLUSTER", pair.target.cluster().name("target"));
+    }
+    if pair.target.version.is_five() && !pair.target.proxied {
+        of_broker.extend([("MSG_REGION", "DefaultRegion".to_owned()), ("TRACE_ON", "true".to_owned())]);
+    }
     for copy in messages(target) {
+        for (name, _) in of_broker.extract_if(.., |name, value| copy.properties.get(*name) != Some(value)) {
+            problems.push(format!("a copy has {name} = {:?}", copy.properties.get(name)));
+        }
         if let Some(case) = copy.properties.get("case") {
             *kinds.entry(case.clone()).or_default() += 1;
         }

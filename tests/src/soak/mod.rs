@@ -1,11 +1,13 @@
 //! Long tests for a release: `causeway-soak NAME`.
 //!
 //! [`fidelity`], [`crash`], [`failover`], [`chaos`], [`promotion`], [`slave_reads`], [`rotation`], [`events`],
-//! [`follow`] and [`sql92`] have a short form in `tests/tests`, for every change. [`crowd`], [`api_fuzz`], [`links`],
-//! [`masters`], [`upgrade`] and `shapes` have none. [`command`] reads the arguments and writes the reports.
+//! [`follow`] and [`sql92`] have a short form in `tests/tests`, for every change. [`clients`], [`crowd`],
+//! [`api_fuzz`], [`links`], [`masters`], [`upgrade`] and `shapes` have none. [`command`] reads the arguments and writes
+//! the reports.
 
 pub mod api_fuzz;
 pub mod chaos;
+pub mod clients;
 pub mod command;
 mod compare;
 pub mod crash;

@@ -22,10 +22,14 @@ struct Estate {
 
 impl Estate {
     fn start(nodes: &[&'static str], links: u64) -> Self {
+        Self::with_topics(nodes, links, TOPICS)
+    }
+
+    fn with_topics(nodes: &[&'static str], links: u64, topics: u64) -> Self {
         let regions = Regions::start(nodes, &NodeSettings::default().key("replication.watch_ms", 10_000));
         regions.wire.set_one_way(Duration::from_millis(30));
         let brokers = [&regions.primary, &regions.standby].map(|cluster| cluster.brokers[0].address());
-        let traffic = Traffic::create(&brokers[0], TOPICS);
+        let traffic = Traffic::create(&brokers[0], topics);
         for link in 0..links {
             let topics = if links == 1 { "orders*".to_owned() } else { format!("orders{link}-*") };
             regions.command(&format!("link create dr{link} --from {PRIMARY} --to {STANDBY} --include {topics}"));
@@ -105,6 +109,18 @@ fn a_node_beside_the_primary_keeps_an_idle_line_free_and_is_not_needed() {
     let beside = estate.regions.members.node(2);
     let relayed = ["received", "served"].map(|kind| beside.metric(&format!("causeway_relay_{kind}_streams"), &[]));
     assert_eq!(relayed, [Some(640.0), Some(0.0)], "the queues of the standby are dormant");
+    let streams = beside.get("/v1/streams?limit=1000");
+    let shown = [PRIMARY, STANDBY].map(|source| {
+        let stream = streams["items"].as_array().unwrap().iter().find(|stream| stream["source"]["instance"] == source);
+        let list = ["partition", "list", stream.unwrap()["name"].as_str().unwrap()];
+        String::from_utf8(beside.command(&list).stdout).unwrap().matches("dormant").count() as u64
+    });
+    assert_eq!(shown, [QUEUES, 0]);
+    // Each group commits at the new primary first.
+    estate.traffic.run(Content::Json, 100, 6);
+    estate.copy(0);
+    let crossed = estate.regions.count(|| estate.traffic.run(Content::Json, 50, 12));
+    assert!(crossed.by_server["brokers"] < 30_000.0, "the standby is read from afar: {crossed:.0?}");
     estate.regions.members.kill9(2);
     estate.copy(6);
     estate.send_late();
@@ -142,6 +158,36 @@ fn ten_links_without_a_node_nearby_share_their_requests() {
 
 mod soak {
     use super::*;
+
+    #[test]
+    fn the_roll_call_of_a_thousand_far_topics_names_the_half_that_does_not_arrive() {
+        let mut estate = Estate::with_topics(ONE_NODE, 1, 1_000);
+        // The broker has closed the idle connection.
+        estate.traffic.move_to(&estate.brokers[0]);
+        estate.traffic.run(Content::Json, 300, 60);
+        let Estate { regions, traffic, brokers, .. } = &mut estate;
+        regions.command(&format!("link switchover dr0 --to {STANDBY} --route-seconds 0 --force"));
+        traffic.move_to(&brokers[1]);
+        traffic.busy_queues = 500 * QUEUES;
+        let (began, roll_call) =
+            (Instant::now(), || regions.members.any().get("/v1/links/dr0/moves")["items"][0]["roll_call"].take());
+        let crossed = regions.count(|| {
+            while roll_call()["complete"] != true && began.elapsed() < Duration::from_secs(400) {
+                traffic.run(Content::Json, 150, 5);
+            }
+        });
+        let roll_call = roll_call();
+        let [topics, groups] = ["topics", "groups"].map(|kind| &roll_call[kind]);
+        println!("after {:.0?}, with {crossed:.0?}: {topics} {groups}", began.elapsed());
+        assert_eq!(roll_call["complete"], true);
+        for (totals, half) in [(topics, 500), (groups, 1_500)] {
+            let count = |state: &str| totals[state].as_u64().unwrap();
+            // Random traffic passes a few by, and gives others long pauses.
+            assert!((half * 9 / 10..=half).contains(&count("arrived")), "{totals}");
+            assert!((half / 2..=half).contains(&count("silent")), "{totals}");
+            assert_eq!([count("stayed"), count("unknown")], [0, 0], "{totals}");
+        }
+    }
 
     #[test]
     fn a_line_that_was_cut_for_five_minutes_brings_each_message_once() {

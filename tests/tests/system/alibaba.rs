@@ -38,7 +38,7 @@ fn form(request: &Request) -> String {
     let (path, query) = request.path.split_once('?').unwrap_or((&request.path, ""));
     let (query, body) = (BTreeSet::from_iter(query.split('&')), serde_json::from_slice::<Value>(&request.body).ok());
     let headers = ["x-acs-action", "x-acs-version", "content-type", "accept"].map(|name| request.header(name));
-    let signed = signed_headers(request).replace("x-acs-credentials-provider;", "");
+    let signed = signed_headers(request).replace("x-acs-credentials-provider;", "").replace("user-agent;", "");
     let form = format!("{} {path} {query:?} {body:?} {headers:?} {signed}", request.method);
     let form = [GROUP, "GID_causeway", "GID_other", "GID_by_sdk"]
         .iter()
@@ -95,8 +95,9 @@ fn an_instance_of_5_0_gets_its_topics_and_groups_and_is_used_without_its_api() {
     assert!(!api.resources().topics.contains_key(SOURCE));
 
     run(&fixture, "link create dr --from source --to cloud --include orders", true);
-    wait_synced(&fixture, GROUP);
     wait_messages(&fixture.target, SOURCE, QUEUES, ORDERS);
+    wait(&fixture.node, READINESS, "the group's creation", |_| api.resources().groups.contains(GROUP));
+    wait_synced(&fixture, GROUP);
     assert_eq!(api.resources().topics[SOURCE], "NORMAL");
     has(&run(&fixture, "instance test cloud --topic orders", true), &["lists 121 topics and 3 groups"]);
     wait(&fixture.node, READINESS, "readiness", |readiness| readiness["verdict"] == "at_risk");
@@ -130,8 +131,8 @@ fn an_instance_of_4_0_is_closed_when_its_applications_leave() {
     ledger.consume(&own, (SOURCE, GROUP), Some(70));
 
     run(&fixture, "link create dr --from source --to cloud", true);
-    wait_synced(&fixture, GROUP);
     wait_messages(&fixture.target, &topic, QUEUES, ORDERS);
+    wait_synced(&fixture, GROUP);
     run(&fixture, "link switchover dr --to cloud --route-seconds 0", true);
     java::send(&hosted, &topic, &messages(ORDERS..240));
     ledger.consume(&hosted, (&topic, &group), None);

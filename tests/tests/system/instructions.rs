@@ -12,7 +12,7 @@ const MESSAGES: u64 = 10_000;
 
 #[test]
 fn the_copy_loop_stays_within_its_instructions_per_message() {
-    let program = std::env::current_exe().unwrap().ancestors().nth(3).unwrap().join("counted/examples/copy_loop");
+    let program = causeway_tests::product::profile_folder().with_file_name("counted/examples/copy_loop");
     assert!(program.is_file(), "`tests/run system -- --profile soak` builds {}", program.display());
     let output = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=*::counted_copy"])

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::about::About;
-use crate::bus::{BusSpec, BusSpecExtensions, Origin, TargetSpec, WebhookSource};
+use crate::bus::{BusSpec, BusSpecExtensions, Origin, ReadOptions, TargetSpec, WebhookSource};
 use crate::delivery::Durability;
 use crate::extension::extensions;
 use crate::name::Name;
@@ -29,7 +29,9 @@ pub struct EventStreamSpec {
 }
 
 extensions! {
-    EventStreamSpecExtensions {}
+    EventStreamSpecExtensions {
+        801 => options: ReadOptions,
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

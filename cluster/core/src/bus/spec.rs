@@ -116,6 +116,23 @@ pub struct KafkaSource {
     pub start: StartPosition,
 }
 
+/// Further settings of a RocketMQ or Kafka source.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadOptions {
+    /// The consumer group at whose offsets a new source begins.
+    pub group: Option<String>,
+    /// Encoding of bodies; none for UTF-8.
+    pub charset: Option<String>,
+    /// RocketMQ: an SQL92 condition on properties.
+    pub sql: Option<String>,
+    /// Kafka: like [`RocketmqSource::body_format`].
+    pub value_format: Option<BodyFormat>,
+    /// Kafka: the attribute `aliyunregionid` in an event stream.
+    pub region: Option<String>,
+    /// When this grows, the source forgets its positions and begins at its start.
+    pub resets: u32,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookSource {
     /// SHA-256 of the token, by which a request finds its source.
@@ -174,7 +191,7 @@ pub struct TargetSpec {
     pub retry: RetryStrategy,
     pub errors_tolerance: ErrorsTolerance,
     pub dead_letters: Option<DeadLetters>,
-    /// Number of requests in flight. With 1, the order of each queue of the bus is kept.
+    /// Most requests in flight. With 1, the order of each queue of the bus is kept.
     pub concurrency: u32,
     pub events_per_second: Option<u32>,
     /// Like [`SourceSpec::annotation`].
@@ -317,11 +334,15 @@ extensions! {
         /// Applies to its events, and to what its targets write to RocketMQ.
         701 => durability: Durability,
     }
-    SourceSpecExtensions {}
+    SourceSpecExtensions {
+        801 => options: ReadOptions,
+    }
     RuleSpecExtensions {}
     TargetSpecExtensions {
         /// True if the keys that it makes for events hold their source, and not only their id.
         701 => keyed_by_source: bool,
+        /// True if it keeps the order of each key with several requests in flight, and adapts their number.
+        801 => keeps_order: bool,
     }
     ConnectionSpecExtensions {}
     DestinationSpecExtensions {}

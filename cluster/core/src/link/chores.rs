@@ -1,10 +1,11 @@
-//! Deleted topics and retired brokers of a link.
+//! Deleted topics and retired brokers of a link, and additions to the records of its moves.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::Link;
+use super::moves::{RecordedPlan, RollCall};
 use crate::ids::{LinkId, StreamId, Timestamp};
 use crate::name::Name;
 
@@ -38,6 +39,10 @@ pub enum ChoreCommand {
     CheckSource { stream: StreamId },
     /// A failover has gone to an instance that lacks the source topic of this stream.
     CopyAgain { stream: StreamId },
+    /// Adds the plan to the record of the move that began then. The latest plan counts.
+    NotePlan { link: LinkId, began: Timestamp, plan: RecordedPlan },
+    /// Replaces the roll call of the move that began then.
+    NoteRollCall { link: LinkId, began: Timestamp, roll_call: RollCall },
 }
 
 impl Link {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Entry, State};
 use crate::fault::Fault;
 use crate::ids::{LinkId, StreamId, Timestamp};
+use crate::link::moves::MoveRecord;
 use crate::link::{ChoreCommand, DeletedTopic, Link};
 use crate::name::Name;
 use crate::outcome::Outcome;
@@ -26,8 +27,19 @@ impl State {
             ChoreCommand::ForgetGroups { link, groups } => self.forget_groups(*link, groups),
             ChoreCommand::CheckSource { stream } => self.check_source(*stream),
             ChoreCommand::CopyAgain { stream } => self.copy_again(*stream, entry),
+            ChoreCommand::NotePlan { link, began, plan } => {
+                let is_older = |record: &&mut MoveRecord| record.plan.as_ref().is_none_or(|known| known.at < plan.at);
+                self.move_mut(*link, *began).filter(is_older).map(|record| record.plan = Some(plan.clone()))
+            }
+            ChoreCommand::NoteRollCall { link, began, roll_call } => {
+                self.move_mut(*link, *began).map(|record| record.roll_call = Some(roll_call.clone()))
+            }
         };
         Outcome::Recorded { refused: usize::from(done.is_none()) }
+    }
+
+    fn move_mut(&mut self, link: LinkId, began: Timestamp) -> Option<&mut MoveRecord> {
+        self.links.values_mut().find(|one| one.id == link)?.move_mut(began)
     }
 
     fn check_source(&mut self, id: StreamId) -> Option<()> {

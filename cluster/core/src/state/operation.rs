@@ -100,6 +100,9 @@ impl State {
         let operation = Operation { kind, to: to.clone(), step, began, since, route_seconds, lost_seconds, waits_for };
         let mut link = Link { operation: Some(operation), ..before.clone() };
         (link.extensions.deadline_seconds, link.extensions.unfinished, link.extensions.unopened) = (None, None, None);
+        if entry.has_deadlines() {
+            link.record_move(&before.primary, since);
+        }
         if kind == OperationKind::Failover {
             if self.links_cooperate() {
                 for broker in self.brokers_of_followers(before).into_iter().filter(|_| entry.has_deadlines()) {
@@ -143,6 +146,9 @@ impl State {
         }
         if let Some(opened) = done.as_ref().filter(|operation| operation.step == OperationStep::Opening) {
             link.fences.remove(&opened.to);
+            if let Some(record) = link.move_mut(opened.began).filter(|record| record.to == opened.to) {
+                record.opened = Some(now);
+            }
             // An aborted switchover opens the old primary, and has moved nothing.
             if opened.kind == OperationKind::Switchover && link.extensions.moved_at == Some(opened.since) {
                 self.lead(&link, link.standby(), opened.kind, entry);
@@ -289,6 +295,7 @@ impl State {
 
     pub(super) fn keep_link(&mut self, mut link: Link, now: Timestamp) -> Outcome {
         link.extensions.progress = None;
+        link.record_step(now);
         let step = |link: &Link| link.operation.as_ref().map(|operation| operation.since);
         if self.links.get(&link.spec.name).and_then(step) != step(&link) {
             link.extensions.stopping = None;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::bus::{
     BusRefusal, ClosedLetters, Decision, EventStreamSpec, Object, ObjectId, Offsets, Origin, Position, Progress,
-    Reader, ReaderExtensions, ReaderId, Replay, Report, RuleId, RuleSpec, Skip, SourceSpec,
+    ReadOptions, Reader, ReaderExtensions, ReaderId, Replay, Report, RuleId, RuleSpec, Skip, SourceSpec,
 };
 use crate::error_code::ErrorCode;
 use crate::ids::{Epoch, NodeId, Timestamp};
@@ -20,6 +20,8 @@ use crate::topic::{Endpoint, StartPosition};
 const CLOCK_MARGIN: i64 = 10 * 60_000;
 /// Maximum number of ranges to skip. Beyond it the latest ones are dropped, so their events are delivered.
 const MAXIMUM_SKIPS: usize = 1_024;
+/// Version of the cluster from which a skipped event becomes a dead letter.
+const KEEPS_SKIPPED_SINCE: u16 = 8;
 
 /// Number of times that a reader keeps in which its rule was disabled.
 const MAXIMUM_DISABLED_TIMES: usize = 64;
@@ -96,18 +98,24 @@ impl State {
         let is_counterpart = named_before
             .and_then(|topic| self.link_of(topic))
             .is_some_and(|(_, other)| source.origin.topic() == Some(&other));
+        let options = &source.extensions.options;
+        let begin = || new_source(source.origin.start(), options, ends, entry);
         match (self.readers.get_mut(&id), before) {
+            (Some(reader), Some(before)) if before.extensions.options.resets != options.resets => {
+                reset(reader, begin());
+            }
             (Some(reader), _) if is_counterpart => {
                 let reader = Arc::make_mut(reader);
                 reader.extensions.topic = reader.extensions.topic.take().or_else(|| named_before.cloned());
                 restart(reader, entry);
             }
-            (Some(_), Some(before)) if before.origin == source.origin => {}
+            (Some(_), Some(before)) if (&before.origin, &before.extensions) == (&source.origin, &source.extensions) => {
+            }
             (Some(reader), Some(before)) if before.origin.shares_positions(&source.origin) => {
                 restart(Arc::make_mut(reader), entry);
             }
             _ if source.origin.reads() => {
-                self.readers.insert(id, new_reader(source.origin.start(), ends, entry));
+                self.readers.insert(id, begin());
             }
             _ => {}
         }
@@ -125,8 +133,13 @@ impl State {
         if before.is_some_and(|before| before.desired == DesiredState::Ready) && stream.own_bus().is_none() {
             self.readers.remove(&id);
         }
-        let reader =
-            Arc::make_mut(self.readers.entry(id).or_insert_with(|| new_reader(stream.source.start(), ends, entry)));
+        let options = &stream.extensions.options;
+        let begin = || new_source(stream.source.start(), options, ends, entry);
+        let reader = self.readers.entry(id).or_insert_with(begin);
+        if before.is_some_and(|before| before.extensions.options.resets != options.resets) {
+            reset(reader, begin());
+        }
+        let reader = Arc::make_mut(reader);
         reader.disabled_at = (stream.desired != DesiredState::Running).then(Offsets::new);
         if before.is_some_and(|before| *stream != EventStreamSpec { about: stream.about.clone(), ..before.clone() }) {
             restart(reader, entry);
@@ -237,6 +250,8 @@ impl State {
                 let is_passed = progress.positions.get(&skip.queue).is_some_and(|at| at.next >= skip.offsets.end);
                 !is_passed && !Replay::is_over(&skip.queue, replay.as_ref())
             });
+            let is_ahead = |at: &Skip| next(&report.progress, &at.queue) < Some(at.offsets.end);
+            reader.extensions.given_up.retain(|(at, _)| is_ahead(at));
             let mut stop = report.stop.clone().filter(|_| report.revision == reader.revision);
             reader.extensions.retrying =
                 stop.take_if(|stop| has_extensions && stop.problem.code == ErrorCode::DeliveryFailed.number());
@@ -258,6 +273,16 @@ impl State {
         if is_there { Ok(()) } else { Err(BusRefusal::NotStopped(id.clone()).into()) }
     }
 
+    /// The id of the undecided event, if a skip makes it a dead letter. A second skip drops it, so that a place which
+    /// refuses it cannot hold the reader for ever.
+    #[must_use]
+    pub fn kept_when_skipped(&self, id: &ReaderId) -> Option<&str> {
+        let reader = self.readers.get(id).filter(|_| self.cluster_version >= KEEPS_SKIPPED_SINCE)?;
+        let (stop, target) = reader.undecided().zip(self.catalog.target_of(id))?;
+        let is_first = reader.extensions.given_up.iter().all(|(at, _)| *at != stop.at);
+        stop.event.as_deref().filter(|_| is_first && target.dead_letters.is_some())
+    }
+
     pub(super) fn decide(
         &mut self,
         id: &ReaderId,
@@ -266,8 +291,12 @@ impl State {
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
         self.check_decision(id, at)?;
+        let kept = self.kept_when_skipped(id).map(|event| (at.clone(), event.to_owned()));
         let reader = self.reader_mut(id)?;
-        if decision == Decision::Skip {
+        if let (Decision::Skip, Some(kept)) = (decision, kept) {
+            reader.extensions.given_up.insert(0, kept);
+            reader.extensions.given_up.truncate(MAXIMUM_SKIPS);
+        } else if decision == Decision::Skip {
             reader.skips.insert(0, at.clone());
             reader.skips.truncate(MAXIMUM_SKIPS);
             let skipped = at.offsets.end.abs_diff(at.offsets.start);
@@ -389,6 +418,23 @@ fn new_reader(start: StartPosition, ends: Ends<'_>, entry: Entry) -> Arc<Reader>
         replay: None,
         extensions: ReaderExtensions { topic: ends.read_in.cloned(), ..ReaderExtensions::default() },
     })
+}
+
+/// With a consumer group, `ends` has the offsets of that group.
+fn new_source(start: StartPosition, options: &ReadOptions, ends: Ends<'_>, entry: Entry) -> Arc<Reader> {
+    let mut reader = new_reader(start, ends, entry);
+    if options.group.is_some() {
+        Arc::make_mut(&mut reader).progress.positions = positions_at(ends.offsets);
+    }
+    reader
+}
+
+/// Replaces a reader, and keeps its totals and dead letters. The new epoch rejects reports with the old positions.
+fn reset(reader: &mut Arc<Reader>, new: Arc<Reader>) {
+    let before = std::mem::replace(reader, new);
+    let reader = Arc::make_mut(reader);
+    (reader.created_at, reader.progress.counts) = (before.created_at, before.progress.counts);
+    reader.extensions.closed_letters = Arc::clone(&before.extensions.closed_letters);
 }
 
 pub(super) fn positions_at(offsets: &Offsets) -> BTreeMap<String, Position> {

@@ -411,7 +411,7 @@ impl State {
         let (mut end, mut spans) = (None, Vec::new());
         for (id, partition) in self.partitions_of(opposite.id) {
             let Some(overlap) = partition.overlap() else { continue };
-            end = end.max(Some(overlap.target_end).filter(|_| partition.target == *queue));
+            end = end.max((partition.target == *queue).then_some(overlap.target_end));
             let here = overlap.spans.iter().filter(|span| span.queue == *queue);
             spans.extend(here.map(|span| span.reversed(partition.source(id).queue_id())));
         }

@@ -9,7 +9,9 @@ use causeway_bus::cloud_event::NewEvent;
 use causeway_bus::settings::Missing;
 use causeway_bus::settings::{Checker, Fault};
 use causeway_bus::topics::Written;
-use causeway_core::bus::{BusCommand, BusRefusal, BusSpec, EventSource, Object, ObjectId, Offsets, RuleId};
+use causeway_core::bus::{
+    BusCommand, BusRefusal, BusSpec, EventSource, EventStreamSpec, Object, ObjectId, Offsets, RuleId,
+};
 use causeway_core::command::Command;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
@@ -18,6 +20,7 @@ use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_core::topic::{Endpoint, StartPosition};
 use causeway_dr::links::bus_topics;
+use causeway_replication::request_error::RequestError;
 
 use crate::http::answer::{Error, RequestFault};
 use crate::http::body::read_json;
@@ -177,7 +180,9 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
         Object::Rule(rule) => (topic_of(&rule.id.bus).filter(|_| !rule.targets.is_empty()), None),
         Object::Source(source) => (source.origin.topic(), Some(&source.origin)),
         Object::Stream(stream) => match (&stream.source, view.catalog.streams.get(&stream.name)) {
-            (_, Some(before)) if before.spec.desired != DesiredState::Ready => (None, None),
+            (_, Some(before)) if before.spec.desired != DesiredState::Ready && !is_reset(&before.spec, stream) => {
+                (None, None)
+            }
             (EventSource::Bus(bus), _) => (topic_of(bus), None),
             (source, _) => (source.topic(), source.origin()),
         },
@@ -191,7 +196,7 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
             (None, None) => Ok(Offsets::new()),
         }
     };
-    let ends = match tokio::time::timeout(ENDS_TIMEOUT, read).await {
+    let mut ends = match tokio::time::timeout(ENDS_TIMEOUT, read).await {
         Ok(Ok(ends)) => ends,
         failed => {
             let error = failed.ok().and_then(Result::err).map(|error| error.why);
@@ -199,6 +204,16 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
             Offsets::new()
         }
     };
+    if let Some((origin, group)) = origin.zip(group_to_begin_at(&view, &object)) {
+        // Without them the backlog of the group would be passed.
+        let unknown = |why: &str| format!("the offsets of group {group} cannot be read: {why}");
+        ends.extend(
+            buses
+                .group_offsets(origin, group)
+                .await
+                .map_err(|error| RequestError::new(error.code, unknown(&error.why)))?,
+        );
+    }
     site.change(who, at_primary(&view, named, BusCommand::Put { object: object.clone(), expected, ends })).await?;
     tracing::info!(object = %id, new = expected.is_none(), user = %who.user, "stored");
     if matches!(id, ObjectId::Bus(_)) && expected.is_none() {
@@ -207,6 +222,27 @@ pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expec
         _ = tokio::time::timeout(ENDS_TIMEOUT, bus_topics::open(&site.context.instances, &view, &|| true)).await;
     }
     Ok(())
+}
+
+fn is_reset(before: &EventStreamSpec, stream: &EventStreamSpec) -> bool {
+    before.extensions.options.resets != stream.extensions.options.resets
+}
+
+/// The consumer group of a source that begins to read with this change.
+fn group_to_begin_at<'o>(view: &State, object: &'o Object) -> Option<&'o str> {
+    let (options, begins) = match object {
+        Object::Source(source) => {
+            let before = view.catalog.sources.get(&source.name);
+            (&source.extensions.options, before.is_none_or(|old| !old.spec.origin.shares_positions(&source.origin)))
+        }
+        Object::Stream(stream) => {
+            let was_ready =
+                view.catalog.streams.get(&stream.name).is_none_or(|old| old.spec.desired == DesiredState::Ready);
+            (&stream.extensions.options, was_ready && stream.desired != DesiredState::Ready)
+        }
+        _ => return None,
+    };
+    options.group.as_deref().filter(|_| begins)
 }
 
 /// A command with offsets that were read at the primary of a topic.

@@ -88,6 +88,19 @@ pub(super) async fn test_changed(site: &AppState, object: &Object) -> Vec<(bool,
     .await
 }
 
+/// What an event stream would make of the newest events, for a user who may see them.
+pub(super) async fn preview(site: &AppState, who: &Identity, object: &Object) -> Vec<String> {
+    let (Object::Stream(stream), true, Ok(_permit)) = (object, who.sees_messages(), site.probe_permit()) else {
+        return Vec::new();
+    };
+    let why = match tokio::time::timeout(PLAN_TIMEOUT, site.context.buses.preview(stream)).await {
+        Ok(Ok(lines)) => return lines,
+        Ok(Err(error)) => error.why,
+        Err(_) => format!("no answer within {} s", PLAN_TIMEOUT.as_secs()),
+    };
+    vec![format!("the newest events cannot be tried: {why}")]
+}
+
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let DeadLetterQuery { target, id, after } = read_query(&request)?;
     let ((reader, _), _permit) = (find(&site, &who, &target)?, site.probe_permit()?);

@@ -107,6 +107,8 @@ export function originFields(prefix, existing, instances, connections) {
     of("rocketmq", "instance", { label: t("Instance"), kind: "select", options: instances, required: true }),
     of("rocketmq", "topic", { label: t("Topic"), required: true }),
     of("rocketmq", "tag", { label: t("Tags"), example: "paid || shipped" }),
+    of("rocketmq", "sql", { label: t("SQL92 condition"), more: true }),
+    ...["rocketmq", "kafka"].map((kind) => of(kind, "charset", { label: t("Encoding"), example: "GBK", more: true })),
     !existing && of("rocketmq", "start", { label: t("Start with"), kind: "start" }),
     of("webhook", "addresses", {
       label: t("Only from these addresses"),
@@ -190,7 +192,7 @@ export async function targetFields(existing) {
       label: t("Requests in flight"),
       kind: "number",
       more: true,
-      hint: t("Only 1 keeps the order."),
+      hint: t("1 keeps the order of each queue, and more that of each key."),
     },
     { path: "events_per_second", label: t("At most so many events a second"), kind: "number", more: true },
   ];

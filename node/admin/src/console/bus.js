@@ -117,6 +117,11 @@ export function trouble(status, to) {
   );
 }
 
+// Adds the warnings of an object to the note below its row.
+export function withWarnings({ warnings = [] }, note) {
+  return warnings.length === 0 ? note : [note, ...warnings.map((warning) => notice("warning", warning))];
+}
+
 export function testButton(status) {
   const target = targetOf(status);
   const test = async () => {
@@ -140,7 +145,7 @@ export const place = ({ type, parameters = {} }) =>
     ),
   );
 
-function rule({ settings: { bus, name, pattern, enabled, description, targets = [] }, status = [] }) {
+function rule({ settings: { bus, name, pattern, enabled, description, targets = [] }, status = [], warnings }) {
   const to = path`/v1/rules/${bus}/${name}`;
   const statusOf = ({ id }) => status.find((each) => each.name === id);
   const columns = [
@@ -193,6 +198,7 @@ function rule({ settings: { bus, name, pattern, enabled, description, targets = 
     "article",
     { class: "card stack", "data-key": name },
     el("div", { class: "heading" }, title, buttons),
+    withWarnings({ warnings }),
     table(columns, targets, { key: ({ id }) => id, none, note: (target) => trouble(statusOf(target), to) }),
   );
 }
@@ -229,6 +235,6 @@ function sourceTable(sources) {
   ];
   return table(columns, sources, {
     none: t("No source yet. Applications can put events without one."),
-    note: (source) => trouble(source.status?.[0], to(source)),
+    note: (source) => withWarnings(source, trouble(source.status?.[0], to(source))),
   });
 }

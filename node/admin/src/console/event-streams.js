@@ -3,7 +3,7 @@
 import { list, mayBuses, names, path } from "./api.js";
 import { charts } from "./bus-charts.js";
 import { editObject, existingObject, nameField, originFields, patternTest, targetFields } from "./bus-forms.js";
-import { figures, origin, place, testButton, trouble } from "./bus.js";
+import { figures, origin, place, testButton, trouble, withWarnings } from "./bus.js";
 import { change, prepared, remove, saving } from "./change.js";
 import { showDeadLetters } from "./dead-letters.js";
 import { el, put, update } from "./elements.js";
@@ -41,7 +41,8 @@ function streamTable(streams) {
     ...figures(({ status }) => status?.[0]),
     mayBuses("operator") && actionColumn(buttons),
   ];
-  return table(columns, streams, { none: t("None yet."), note: (stream) => trouble(stream.status?.[0], to(stream)) });
+  const note = (stream) => withWarnings(stream, trouble(stream.status?.[0], to(stream)));
+  return table(columns, streams, { none: t("None yet."), note });
 }
 
 function buttons(stream) {

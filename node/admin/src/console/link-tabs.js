@@ -4,6 +4,7 @@ import { get, may, path } from "./api.js";
 import { act, change } from "./change.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
+import { moves } from "./link-moves.js";
 import {
   actionColumn,
   actions,
@@ -27,7 +28,12 @@ export const TABS = [
   ["clients", t("Clients"), asked(t("Producers and consumers at both instances."), clients)],
   ["drift", t("Drift"), asked(t("Settings of topics and consumer groups that differ between the instances."), drift)],
   ["drill", t("Drill"), drill],
-  ["divergence", t("Left behind"), asked(t("After a failover: messages that only the lost instance has."), divergence)],
+  ["moves", t("Moves"), moves],
+  [
+    "divergence",
+    t("Stranded messages"),
+    asked(t("After a failover: messages that only the lost instance has."), divergence),
+  ],
 ];
 
 const SUBJECTS = {
@@ -239,7 +245,8 @@ function drill(page, node) {
 async function divergence(name, to) {
   const { undecided } = await get(to);
   if (!undecided) return notice("ok", t("Nothing waits for a decision."));
-  const { instance, queues, has_more: hasMore, open_transactions: open } = await get(`${to}/divergence`);
+  const found = await get(`${to}/divergence`);
+  const { instance, queues, has_more: hasMore, open_transactions: open, discarded_transactions: discarded } = found;
   const columns = [
     [t("Stream"), (item) => [item.stream, aside(format.queue(item.queue))]],
     [t("Messages"), (item) => format.count(item.messages), "number"],
@@ -261,6 +268,7 @@ async function divergence(name, to) {
     ),
     table(columns, queues),
     open !== 0 && notice("warning", t("Transactions that are still open there: {}.", open ?? t("unknown"))),
+    discarded > 0 && notice("warning", t("Transactions that it has discarded since the move: {}.", discarded)),
     hasMore && empty(t("There are more.")),
     may("operator") && actions(button(t("Copy them"), copy, "primary"), button(t("Leave them out"), drop, "caution")),
   ];

@@ -4,7 +4,7 @@ import { names, path, send } from "./api.js";
 import { el, put, setText, update } from "./elements.js";
 import { Form, submitting } from "./form.js";
 import * as format from "./format.js";
-import { aside, button, empty, facts, fill, findings, heading, notice, pager } from "./parts.js";
+import { aside, button, download, empty, facts, fill, findings, heading, notice, pager } from "./parts.js";
 import { section, sentences, table, tabs } from "./parts.js";
 import { t } from "./texts.js";
 
@@ -93,14 +93,6 @@ function few(all) {
   if (all.length <= NAMES) return all.join(", ") || t("none");
   const summary = el("summary", {}, `${all.slice(0, NAMES).join(", ")} (+${format.count(all.length - NAMES)})`);
   return el("details", {}, summary, all.slice(NAMES).join(", "));
-}
-
-function download(label, name, value) {
-  return button(label, () => {
-    const href = URL.createObjectURL(new Blob([JSON.stringify(value, null, 2)], { type: "application/json" }));
-    el("a", { href, download: name }).click();
-    URL.revokeObjectURL(href);
-  });
 }
 
 function assessment(found) {

@@ -11,22 +11,27 @@ const LABELS = {
   api_key_name: t("Header of the API key"),
   api_key_value: t("API key"),
   arguments: t("Arguments as a JSON array"),
+  array: t("Send batches as JSON arrays"),
+  batch_milliseconds: t("Wait for a full batch, in milliseconds"),
   batch_size: t("Events in a batch, at most"),
   body: t("Body"),
   bootstrap_servers: t("Bootstrap servers"),
   bucket: t("Bucket"),
   bus: t("Bus"),
   ca_certificate: t("Certificate of the authority"),
+  changes: t("Change records in place of a statement"),
   client_certificate: t("Client certificate"),
   client_id: t("OAuth client id"),
   client_key: t("Key of the client certificate"),
   client_secret: t("OAuth client secret"),
   command: t("Command"),
+  compression: t("Compression"),
   connection: t("Connection"),
   database: t("Database"),
   delete_on_null: t("Delete the document when the body is null"),
   destination: t("API destination"),
   document_id: t("Document id"),
+  dynamic_topic: t("Topic of each event"),
   exchange: t("Exchange"),
   final_statuses: t("Statuses that are not retried"),
   headers: t("Headers"),
@@ -34,10 +39,14 @@ const LABELS = {
   instance: t("Instance"),
   key: t("Key"),
   keys: t("Keys"),
+  maximum_retries: t("Retries, at most"),
+  maximum_retry_seconds: t("Retry for at most so many seconds"),
   message_id: t("Message id"),
   method: t("Method"),
-  mirror: t("Copy Kafka records unchanged"),
+  mirror: t("Copy whole messages or records"),
   mode: t("CloudEvents mode"),
+  once: t("Write each event once"),
+  order_by: t("Key that is kept in order"),
   partition: t("Partition"),
   password: t("Password"),
   properties: t("Properties"),
@@ -54,6 +63,7 @@ const LABELS = {
   session_token: t("Session token"),
   sharding_key: t("Sharding key"),
   statement: t("SQL statement"),
+  table: t("Table for all change records"),
   tags: t("Tags"),
   text: t("Text"),
   timeout_seconds: t("Timeout in seconds"),
@@ -71,7 +81,7 @@ const LABELS = {
 
 // Parameters that few targets need.
 const RARE =
-  /^(ca_certificate|token|api_key|client_|method|headers|query|sasl_|security_|addressing|message_id|sharding_key|properties|tls|proxy|session_|batch_|time|partition|delete_)/;
+  /^(ca_certificate|token|api_key|client_|method|headers|query|sasl_|security_|addressing|message_id|sharding_key|properties|tls|proxy|session_|batch_|time|partition|delete_|order_|maximum_|dynamic_|compression)/;
 
 // Types and parameters are stored as they were written: by any alias, in any case.
 const plain = (name) => name.toLowerCase().replace(/[^a-z0-9.]/g, "");

@@ -192,3 +192,12 @@ export function toast(text) {
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => (node.textContent = ""), 6000);
 }
+
+// A button that saves a value as JSON.
+export function download(label, name, value) {
+  return button(label, () => {
+    const href = URL.createObjectURL(new Blob([JSON.stringify(value, null, 2)], { type: "application/json" }));
+    el("a", { href, download: name }).click();
+    URL.revokeObjectURL(href);
+  });
+}

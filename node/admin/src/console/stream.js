@@ -151,7 +151,7 @@ function queues(partitions, nodes) {
       : [name(id), figures?.read_path === "relay" && aside(t("reads through {}", name(figures.relay)))];
   const columns = [
     [t("Source queue"), (item) => [format.queue(item.source), aside(`→ ${format.queue(item.target)}`)]],
-    [t("State"), (item) => badge(shownState(item))],
+    [t("State"), (item) => [badge(shownState(item)), item.figures?.dormant && aside(t("dormant: checked every 20 s"))]],
     [t("Rate"), ({ figures }) => format.rate(figures?.copied_messages_per_second), "number"],
     [t("Lag"), ({ figures }) => format.count(figures?.lag_messages), "number"],
     [

@@ -69,8 +69,8 @@ impl Described {
         let source: Source = parameters.object("Source")?.ok_or_else(|| Fault::missing("Source"))?;
         let sink: Sink = parameters.object("Sink")?.ok_or_else(|| Fault::missing("Sink"))?;
         Ok(Self {
-            description: parameters.text("Description").map(str::to_owned),
-            pattern: parameters.text("FilterPattern").map(str::to_owned),
+            description: parameters.new_text("Description").map(str::to_owned),
+            pattern: parameters.new_text("FilterPattern").map(str::to_owned),
             source: source.rocketmq,
             sink: sink.rocketmq,
             run: parameters.object("RunOptions")?,
@@ -87,11 +87,12 @@ impl Described {
             stream.about.description.clone_from(description);
         }
         if let Some(pattern) = pattern {
-            stream.source.filter.pattern = Some(pattern.clone()).filter(|pattern| pattern.trim() != "{}");
+            stream.source.filter.pattern =
+                Some(pattern.clone()).filter(|pattern| !["", "{}"].contains(&pattern.trim()));
         }
         stream.source.topic = source.topic.clone().ok_or_else(|| Fault::missing("Source.Topic"))?;
         stream.target.topic = topic(sink)?.ok_or_else(|| Fault::missing("Sink.Topic"))?;
-        read_filter(source, stream)?;
+        (stream.source.filter.tag, stream.source.filter.sql) = filter(source)?;
         if let Some(start) = start(source)? {
             stream.source.start = start;
         }
@@ -167,8 +168,8 @@ pub(super) fn expect_no_functions(parameters: &Parameters) -> Result<(), Fault> 
     Ok(())
 }
 
-/// Reads the filters. `FilterType` selects one of them; without it both apply.
-fn read_filter(source: &SourceRocketmq, stream: &mut CreateStream) -> Result<(), Fault> {
+/// The tags and the SQL condition. `FilterType` selects one of them; without it both apply.
+pub(super) fn filter(source: &SourceRocketmq) -> Result<(String, Option<String>), Fault> {
     let given = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
     let (tag, sql) = (given(&source.tag), given(&source.filter_sql));
     let kind = word(&given(&source.filter_type).unwrap_or_default());
@@ -178,9 +179,7 @@ fn read_filter(source: &SourceRocketmq, stream: &mut CreateStream) -> Result<(),
         "SQL" | "SQL92" => (None, sql),
         _ => return Err(Fault::invalid("Source.SourceRocketMQParameters.FilterType", "write Tag or SQL")),
     };
-    stream.source.filter.tag = tag.unwrap_or_else(|| "*".to_owned());
-    stream.source.filter.sql = sql;
-    Ok(())
+    Ok((tag.unwrap_or_else(|| "*".to_owned()), sql))
 }
 
 /// Normalises a constant, because documentation and samples write them in any case, with and without separators.
@@ -221,11 +220,15 @@ pub(super) fn start_words(start: StartPosition) -> (String, Option<i64>) {
 }
 
 pub(super) fn body_format(text: &str) -> Result<BodyFormat, Fault> {
+    format_in("Source.SourceRocketMQParameters.BodyDataType", text)
+}
+
+pub(super) fn format_in(member: &str, text: &str) -> Result<BodyFormat, Fault> {
     match text.to_ascii_uppercase().as_str() {
         "" | "TEXT" => Ok(BodyFormat::Text),
         "JSON" => Ok(BodyFormat::Json),
         "BINARY" => Ok(BodyFormat::Binary),
-        _ => Err(Fault::invalid("Source.SourceRocketMQParameters.BodyDataType", "write Text, JSON or Binary")),
+        _ => Err(Fault::invalid(member, "write Text, JSON or Binary")),
     }
 }
 

@@ -52,7 +52,7 @@ fn keep_numbers(value: &mut Value, text: &str) -> Result<(), serde_json::Error> 
     Ok(())
 }
 
-/// Parameters of a request. An empty value counts as missing, because some clients omit empty parameters.
+/// Parameters of a request. An empty value mostly counts as missing, because some clients omit empty parameters.
 #[derive(Debug)]
 pub(super) struct Parameters(BTreeMap<String, String>);
 
@@ -61,7 +61,6 @@ impl Parameters {
     pub(super) fn read(query: &str, form: &[u8]) -> Self {
         let mut all = decoded(query.as_bytes());
         all.extend(decoded(form));
-        all.retain(|_, value| !value.is_empty());
         Self(all)
     }
 
@@ -75,6 +74,11 @@ impl Parameters {
     }
 
     pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.new_text(name).filter(|text| !text.is_empty())
+    }
+
+    /// The value of a parameter that a change may leave out, or make empty.
+    pub(super) fn new_text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
@@ -109,7 +113,7 @@ impl Parameters {
         let prefix = format!("{name}.");
         let members = self.0.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&prefix));
         let mut object = Map::new();
-        for (key, value) in members {
+        for (key, value) in members.filter(|(_, value)| !value.is_empty()) {
             let mut at = &mut object;
             let mut steps = key.get(prefix.len()..).unwrap_or_default().splitn(MAXIMUM_STEPS, '.').peekable();
             while let Some(step) = steps.next() {

@@ -2,7 +2,6 @@
 //! chooses their addresses. Follows no redirect, and uses no proxy of the environment.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::web;
@@ -69,7 +68,7 @@ fn agent(authorities: Option<&Path>, proxy: Option<ureq::Proxy>) -> Result<ureq:
     let trusted: Vec<_> = trusted.iter().map(|certificate| Certificate::from_der(certificate).to_owned()).collect();
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .unversioned_rustls_crypto_provider(causeway_host::crypto_provider())
         .root_certs(RootCerts::new_with_certs(&trusted));
     let config = ureq::Agent::config_builder()
         .tls_config(tls.build())

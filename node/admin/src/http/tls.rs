@@ -12,7 +12,6 @@ use actix_web::rt::net::TcpStream;
 use causeway_certs::certificate;
 use causeway_cluster::transport::{TlsFileError, certificates, key};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
@@ -51,7 +50,7 @@ impl Certificate {
     /// [`rustls::Error`] if the cryptography does not support these versions.
     pub fn into_server(self) -> Result<ServerConfig, rustls::Error> {
         let Self { shown, clients } = self;
-        let versions = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let versions = ServerConfig::builder_with_provider(causeway_host::crypto_provider());
         let versions = versions.with_protocol_versions(&[&TLS13, &TLS12])?;
         let clients: Arc<dyn ClientCertVerifier> = match clients {
             Some(clients) => Arc::new(clients),
@@ -92,7 +91,7 @@ impl<T: Clone> Fresh<T> {
             match (self.read)() {
                 Ok(read) => latest.0 = read,
                 Err(error) => {
-                    tracing::warn!(%error, "a file of the API's TLS cannot be read again; what it held is used")
+                    tracing::warn!(%error, "failed to read a TLS file again; its previous contents stay in use")
                 }
             }
         }
@@ -102,7 +101,7 @@ impl<T: Clone> Fresh<T> {
 
 fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, TlsFileError> {
     let (chain, key) = (certificates(certificate_file)?, key(key_file)?);
-    let certified = CertifiedKey::from_der(chain, key, &ring::default_provider());
+    let certified = CertifiedKey::from_der(chain, key, &causeway_host::crypto_provider());
     certified.map(Arc::new).map_err(|_| TlsFileError::KeyMismatch { path: key_file.to_owned() })
 }
 
@@ -113,7 +112,7 @@ fn clients_of(file: &Path) -> Result<Arc<dyn ClientCertVerifier>, TlsFileError> 
     for authority in certificates(file)? {
         authorities.add(authority).map_err(|error| unusable(error.to_string()))?;
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = causeway_host::crypto_provider();
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider);
     verifier.allow_unauthenticated().build().map_err(|error| unusable(error.to_string()))
 }

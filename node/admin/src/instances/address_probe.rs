@@ -47,7 +47,7 @@ impl Found {
     async fn look(&mut self, instances: &Arc<ClientPool>, spec: &InstanceSpec, address: &str) {
         let settings = match settings_of(instances, spec).await {
             Ok(settings) => settings,
-            Err(finding) => return self.findings.push(finding),
+            Err(finding) => return self.findings.push(*finding),
         };
         self.has_asked = true;
         let remoting = kind(settings.clone()).await;

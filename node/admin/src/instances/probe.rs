@@ -123,7 +123,7 @@ async fn look(
 async fn proxies(instances: &Arc<ClientPool>, spec: &InstanceSpec, topic: Option<&str>) -> Vec<Finding> {
     let settings = match settings_of(instances, spec).await {
         Ok(settings) => proxy_settings(&settings),
-        Err(finding) => return vec![finding],
+        Err(finding) => return vec![*finding],
     };
     let ask = |address: &String| {
         let (subject, alone) = (format!("gRPC at {address}"), vec![address.clone()]);
@@ -149,10 +149,12 @@ async fn proxies(instances: &Arc<ClientPool>, spec: &InstanceSpec, topic: Option
 }
 
 /// Connection settings. They are read from files, therefore on a blocking thread.
-pub(crate) async fn settings_of(instances: &Arc<ClientPool>, spec: &InstanceSpec) -> Result<ClientSettings, Finding> {
-    let failed = |body: Option<ErrorBody>, message: String| Finding {
-        error: body,
-        ..row(FindingKind::Reachable, "settings", Verdict::Failed, message)
+pub(crate) async fn settings_of(
+    instances: &Arc<ClientPool>,
+    spec: &InstanceSpec,
+) -> Result<ClientSettings, Box<Finding>> {
+    let failed = |body: Option<ErrorBody>, message: String| {
+        Box::new(Finding { error: body, ..row(FindingKind::Reachable, "settings", Verdict::Failed, message) })
     };
     let (instances, spec) = (Arc::clone(instances), spec.clone());
     match causeway_host::spawn_blocking(move || instances.settings(&spec, ReadFrom::Master)).await {

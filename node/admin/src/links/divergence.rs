@@ -8,7 +8,9 @@ use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::link::Divergence;
 use causeway_core::link::Link;
 use causeway_core::state::State;
-use causeway_dr::moves::divergence::{Stranded, expect_compared, open_transactions, wait_for_comparison};
+use causeway_dr::moves::divergence::{
+    Stranded, discarded_transactions, expect_compared, open_transactions, wait_for_comparison,
+};
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
@@ -34,8 +36,12 @@ async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
     let _permit = app.probe_permit()?;
     let Stranded { queues, has_more } = within_time(look(&app.context, &view, link)).await?;
     let queues = queues.into_iter().map(|(_, queue)| queue).filter(|queue| queue.messages > 0).collect();
-    let open = within_time(async { Ok(open_transactions(&app.context.dr(), &view, link).await) }).await;
-    Ok(json(&Divergence { instance: link.standby().clone(), queues, has_more, open_transactions: open.ok().flatten() }))
+    let (dr, instance) = (app.context.dr(), link.standby().clone());
+    // In this order, because an open transaction may be discarded meanwhile.
+    let counts =
+        async { Ok((open_transactions(&dr, &view, link).await, discarded_transactions(&dr, &view, link).await)) };
+    let (open_transactions, discarded_transactions) = within_time(counts).await.unwrap_or_default();
+    Ok(json(&Divergence { instance, queues, has_more, open_transactions, discarded_transactions }))
 }
 
 async fn drop_all(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

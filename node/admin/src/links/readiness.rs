@@ -1,9 +1,12 @@
-//! `/v1/links/NAME/readiness` and `/clients`: whether the standby could take over now, and who would have to move.
+//! `/v1/links/NAME/readiness`, `/clients` and `/moves`: whether the standby could take over now, who would have to
+//! move, and who has arrived.
 
 use actix_web::web;
 use actix_web::web::{Data, Path};
 use causeway_dr::clients::Clients;
 use causeway_dr::readiness::assess;
+use causeway_dr::roll_call::report;
+use causeway_replication::clock;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
@@ -14,6 +17,7 @@ use crate::state::AppState;
 pub(crate) fn routes(config: &mut web::ServiceConfig) {
     config.service(routing::resource("/v1/links/{name:[^/:]+}/readiness").route(web::get().to(show)));
     config.service(routing::resource("/v1/links/{name:[^/:]+}/clients").route(web::get().to(clients)));
+    config.service(routing::resource("/v1/links/{name:[^/:]+}/moves").route(web::get().to(moves)));
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
@@ -30,6 +34,11 @@ async fn clients(app: Data<AppState>, who: Identity, path: Path<String>) -> Answ
     let link = find(&view, &path)?;
     let _permit = app.probe_permit()?;
     Ok(json(&Clients::of(&app.context.dr(), who.asker(&whole, &view), link).await.list()))
+}
+
+async fn moves(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
+    let view = who.view(app.context.cluster.view());
+    Ok(json(&report::moves(find(&view, &path)?, clock::now())))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ macro_rules! assets {
 
 const ASSETS: &[(&str, &str)] = assets!(
     "api.js" "audit.js" "bus-events.js" "bus-forms.js" "bus.js" "buses.js" "change.js" "chart.js" "charts.css"
-    "bus-charts.js" "dead-letters.js" "event-streams.js" "migration.js" "parameters.js"
+    "bus-charts.js" "dead-letters.js" "event-streams.js" "link-moves.js" "migration.js" "parameters.js"
     "console.css" "console.js" "elements.js" "error-page.js" "faults.js" "form.js" "format.js" "forms.css"
     "headline.js" "instances.js" "link-changes.js" "link-tabs.js" "link.js" "links.js" "lists.js" "live.js"
     "message.js" "messages.js" "networks.js" "nodes.js" "overview.js" "parts.js" "sign-in.js" "site.js"

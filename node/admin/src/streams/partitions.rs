@@ -179,6 +179,7 @@ fn figures_view(
     PartitionFiguresView {
         read_path,
         relay,
+        dormant: figures.dormant && figures.condition.state == RunState::Running,
         read_messages: figures.read_messages,
         read_bytes: figures.read_bytes,
         slave_read_messages: figures.slave_read_messages,

@@ -5,7 +5,6 @@
 //! kept after a client disconnects; a new connection first receives all streams.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -53,7 +52,7 @@ async fn watch(site: Data<AppState>, who: Identity, request: HttpRequest) -> Ans
     let watcher = Watcher { site, credentials, query, latest, sent, events, since, place };
     let pieces = stream::unfold(watcher, |mut watcher| async move {
         let piece = watcher.next().await?;
-        Some((Ok::<_, Infallible>(piece), watcher))
+        Some((Ok::<_, !>(piece), watcher))
     });
     let mut answer = HttpResponse::Ok();
     // Disables buffering in proxies, which would delay events.

@@ -62,6 +62,10 @@ pub struct Divergence {
     /// Transactions that it has not decided yet; none if it does not tell. Each that commits becomes such a message.
     #[serde(default)]
     pub open_transactions: Option<u64>,
+    /// Transactions that it has given up since the move, because no producer answered its checks; none if it does not
+    /// tell. They are in its topic `TRANS_CHECK_MAX_TIME_TOPIC`, and no consumer gets them.
+    #[serde(default)]
+    pub discarded_transactions: Option<u64>,
 }
 
 /// Messages of a queue that were not copied from it, and did not come from the other instance either.

@@ -53,7 +53,7 @@ impl Letters {
         let (mut closed, mut failed) = (ClosedLetters::default(), Vec::new());
         for (letter, outcome) in letters.iter().zip(&outcomes) {
             match outcome {
-                Some(Outcome::Done(_)) => {
+                Some(Outcome::Done(_) | Outcome::Ignored(_)) => {
                     let leads_to_it = |span: &ClosedSpan| {
                         span.origin == letter.span.origin && span.offsets.end == letter.span.offsets.start
                     };
@@ -143,7 +143,7 @@ impl Letters {
                 let answer = sender.hide_secrets(result.text());
                 let (hidden, state) = match result {
                     Outcome::Split(_) => continue,
-                    Outcome::Done(_) => (result, DeliveryState::Delivered),
+                    Outcome::Done(_) | Outcome::Ignored(_) => (result, DeliveryState::Delivered),
                     _ if result.is_trouble() => (Outcome::again(&answer), DeliveryState::DeadLetter),
                     _ => (Outcome::Never(answer.clone()), DeliveryState::DeadLetter),
                 };

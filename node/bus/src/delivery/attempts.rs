@@ -20,7 +20,6 @@ use tokio::time::Instant;
 use super::{Delivery, Lane, Pending, Unfinished};
 use crate::cloud_event::{NewEvent, index_key};
 use crate::dead_letters;
-use crate::pacing::retry_wait;
 use crate::rocketmq_target::{HOPS_PROPERTY, QUEUES};
 use crate::topics::{Message, NotWritten, Written, hash};
 use crate::trace::Record;
@@ -54,11 +53,16 @@ impl Drop for Shown<'_, '_> {
 }
 
 impl Delivery<'_> {
-    /// Returns when every event is delivered or given up.
-    pub(super) async fn deliver(&self, lane: &Lane, mut pending: Vec<Pending>) -> Result<(), Unfinished> {
+    /// Returns when every event is delivered or given up. Before a wait, `waits_at` gets the first offset that is open.
+    pub(super) async fn deliver(
+        &self,
+        lane: &Lane,
+        mut pending: Vec<Pending>,
+        mut waits_at: impl FnMut(i64),
+    ) -> Result<(), Unfinished> {
         let (mut shown, mut blocked) = (Shown { delivery: self, key: None }, waits());
         while let Some(first) = pending.first().map(|event| event.offset) {
-            let Attempt { at, took, outcomes } = self.attempt(&pending).await.map_err(|Ended| ended(first))?;
+            let Attempt { at, took, outcomes } = self.attempt(lane, &pending).await.map_err(|Ended| ended(first))?;
             let record = |event: &Pending, state, answer: &str| {
                 if let (Some(recorder), Ok(delivered)) = (&self.recorder, &event.event) {
                     let (queue, offset) = event.place(lane);
@@ -77,6 +81,11 @@ impl Delivery<'_> {
                         delivered += 1;
                         continue;
                     }
+                    Some(Outcome::Ignored(why)) => {
+                        record(&event, DeliveryState::Delivered, why);
+                        self.run.count(|counts| counts.filtered += 1);
+                        continue;
+                    }
                     Some(Outcome::Never(why)) if result.is_ok() => self.sender.hide_secrets(&why),
                     // Trouble of the system counts once for a batch.
                     Some(Outcome::Again { why, after, blame })
@@ -84,8 +93,11 @@ impl Delivery<'_> {
                     {
                         let why = self.sender.hide_secrets(&why);
                         after.into_iter().for_each(|pause| self.sender.pacer.pause(pause));
-                        let by_policy =
-                            retry_wait(self.spec.retry, event.retries + 1, random).filter(|_| blame != Blame::System);
+                        let by_policy = (blame != Blame::System).then(|| {
+                            let age = event.failed_at.get_or_insert_with(Instant::now).elapsed();
+                            self.sender.opened.retries.wait(event.retries + 1, age, random)
+                        });
+                        let by_policy = by_policy.flatten();
                         event.retries += u32::from(by_policy.is_some());
                         if let Some(next) = by_policy.or_else(|| self.never_gives_up(blame).then(|| blocked.failed())) {
                             if wait.is_zero() {
@@ -129,6 +141,7 @@ impl Delivery<'_> {
                 (shown, blocked) = (Shown { delivery: self, key: None }, waits());
             }
             if let Some(first) = pending.first().filter(|_| !wait.is_zero()) {
+                waits_at(first.offset);
                 self.run.sleep(wait).await.map_err(|Ended| ended(first.offset))?;
             }
         }
@@ -141,17 +154,34 @@ impl Delivery<'_> {
         blame == Blame::System || (blame == Blame::Unknown && would_drop)
     }
 
-    /// Sends the first events, up to one that cannot be read.
-    async fn attempt(&self, pending: &[Pending]) -> Result<Attempt, Ended> {
-        if let Some(Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. }) = pending.first() {
-            self.run.may_send()?;
-            return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::Never(why.clone())] });
+    fn why_not_sent<'p>(&self, lane: &Lane, pending: &'p Pending) -> Option<&'p str> {
+        match pending {
+            Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. } => Some(why),
+            _ => self.is_skipped(lane, pending).then_some("an operator has skipped it"),
         }
-        let _request = self.run.unless_ended(self.requests.acquire()).await?;
+    }
+
+    fn is_skipped(&self, lane: &Lane, pending: &Pending) -> bool {
+        self.run.reader.extensions.given_up.iter().any(|(at, id)| {
+            at.offsets.start == pending.offset && at.queue == lane.name && pending.id().as_ref() == Some(id)
+        })
+    }
+
+    /// Sends the first events, up to one that is not to be sent.
+    async fn attempt(&self, lane: &Lane, pending: &[Pending]) -> Result<Attempt, Ended> {
+        if let Some(why) = pending.first().and_then(|first| self.why_not_sent(lane, first)) {
+            self.run.may_send()?;
+            return Ok(Attempt {
+                at: clock::now(),
+                took: Duration::ZERO,
+                outcomes: vec![Outcome::Never(why.to_owned())],
+            });
+        }
+        let request = self.run.unless_ended(self.requests.begin()).await?.ok_or(Ended)?;
         let events: Vec<Event> = pending
             .iter()
             .take(self.sender.batch_size())
-            .map_while(|pending| pending.event.clone().ok().filter(|_| pending.refused.is_none()))
+            .map_while(|pending| pending.event.clone().ok().filter(|_| self.why_not_sent(lane, pending).is_none()))
             .collect();
         let turn = self.sender.pacer.reserve(events.len());
         if !turn.is_zero() {
@@ -160,7 +190,9 @@ impl Delivery<'_> {
         self.run.may_send()?;
         let (at, began) = (clock::now(), Instant::now());
         let outcomes = self.sender.send(&events).await;
-        Ok(Attempt { at, took: began.elapsed(), outcomes })
+        let took = began.elapsed();
+        self.requests.end(request, took, outcomes.iter().any(Outcome::is_trouble));
+        Ok(Attempt { at, took, outcomes })
     }
 
     /// Makes an event a dead letter, or drops it. None if the target has to stop at it.
@@ -171,7 +203,7 @@ impl Delivery<'_> {
         why: &str,
         shown: &mut Shown<'_, '_>,
     ) -> Result<Option<DeliveryState>, Ended> {
-        if self.spec.errors_tolerance == ErrorsTolerance::None {
+        if self.spec.errors_tolerance == ErrorsTolerance::None && !self.is_skipped(lane, event) {
             return Ok(None);
         }
         let (reader, id) = (&self.run.id, event.event.as_ref().ok().map(Event::id));

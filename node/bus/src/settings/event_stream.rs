@@ -3,7 +3,7 @@
 use causeway_api::bus::PutBus;
 use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
 use causeway_core::about::About;
-use causeway_core::bus::{EventSource, EventStreamSpec, Origin};
+use causeway_core::bus::{EventSource, EventStreamSpec, EventStreamSpecExtensions, Origin, TargetSpec, same_key};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
@@ -22,13 +22,15 @@ impl Checker<'_> {
         let name = self.name("name", &request.name);
         let before = name.as_ref().and_then(|name| self.view.catalog.streams.get(name)).map(|stored| &stored.spec);
         // What stays is not checked again: an address that has left the allow-list must not prevent a pause.
-        let source = match before.filter(|before| shown_source(self.view, &before.source) == request.source) {
-            Some(same) => Some(same.source.clone()),
+        let (source, options) = match before.filter(|before| shown_source(self.view, before) == request.source) {
+            Some(same) => (Some(same.source.clone()), same.extensions.options.clone()),
             None => {
                 let mut inner = Checker::new(self.buses, self.view);
                 let source = inner.event_source(request, before.map(|before| &before.source));
+                let kept = before.map(|before| &before.extensions.options);
+                let options = inner.read_options(&request.source.clone().into(), kept);
                 self.add_below("source", inner.faults);
-                source
+                (source, options)
             }
         };
         for fault in Pattern::compile_for_bus(&request.pattern).err().unwrap_or_default() {
@@ -39,7 +41,12 @@ impl Checker<'_> {
         let same = kept.filter(|kept| shown_target(self.view, kept) == wanted).cloned();
         let target = same.or_else(|| self.target("target", bus, &wanted, kept));
         let read = source.as_ref().and_then(EventSource::topic).map(|topic| self.view.primary_of(topic));
-        if target.iter().flat_map(|target| target.topics()).any(|topic| Some(self.view.primary_of(topic)) == read) {
+        let is_read = |topic| Some(self.view.primary_of(topic)) == read;
+        // One that exists can still be paused.
+        let is_new_loop = |target: &TargetSpec| {
+            kept != Some(target) && source.as_ref().is_some_and(|source| writes_to_kafka_source(source, target))
+        };
+        if target.as_ref().is_some_and(|target| target.topics().any(is_read) || is_new_loop(target)) {
             self.refuse("target", "it would write into the topic that it reads: name another one");
         }
         if request.desired == DesiredState::Ready && before.is_some_and(|before| before.desired != DesiredState::Ready)
@@ -59,7 +66,7 @@ impl Checker<'_> {
             target,
             desired,
             durability,
-            extensions: Default::default(),
+            extensions: EventStreamSpecExtensions { options },
         }))
     }
 
@@ -87,13 +94,21 @@ impl Checker<'_> {
     }
 }
 
-fn shown_source(view: &State, source: &EventSource) -> EventSourceSettings {
-    match source {
-        EventSource::Read(origin) => shown_origin(view, origin).into(),
+fn writes_to_kafka_source(source: &EventSource, target: &TargetSpec) -> bool {
+    let Some(origin @ Origin::Kafka(kafka)) = source.origin() else { return false };
+    let topic = target.parameters.iter().find(|parameter| same_key(&parameter.key, "topic"));
+    target.uses == origin.connection()
+        && topic.and_then(|topic| topic.value.as_ref()).is_some_and(|topic| topic.to_string().trim() == kafka.topic)
+}
+
+fn shown_source(view: &State, stream: &EventStreamSpec) -> EventSourceSettings {
+    let options = &stream.extensions.options;
+    match &stream.source {
+        EventSource::Read(origin) => shown_origin(view, origin, options).into(),
         EventSource::Bus(bus) => EventSourceSettings { bus: Some(bus.to_string()), ..Default::default() },
         EventSource::Webhook { webhook, topic } => EventSourceSettings {
             instance: Some(topic.instance.to_string()),
-            ..shown_origin(view, &Origin::Webhook(webhook.clone())).into()
+            ..shown_origin(view, &Origin::Webhook(webhook.clone()), options).into()
         },
     }
 }
@@ -102,7 +117,7 @@ fn shown_source(view: &State, source: &EventSource) -> EventSourceSettings {
 pub fn shown_event_stream(view: &State, stream: &EventStreamSpec) -> PutEventStream {
     PutEventStream {
         name: stream.name.to_string(),
-        source: shown_source(view, &stream.source),
+        source: shown_source(view, stream),
         pattern: stream.pattern.clone(),
         target: shown_target(view, &stream.target),
         desired: stream.desired,

@@ -17,7 +17,10 @@ use crate::writer::Writer;
 
 /// EventBridge takes 5.
 const MAXIMUM_TARGETS: usize = 32;
-const MAXIMUM_CONCURRENCY: u32 = 256;
+pub const MAXIMUM_CONCURRENCY: u32 = 256;
+
+/// Version from which a target with several requests in flight keeps an order.
+const ORDER_SINCE: u16 = 8;
 
 impl Checker<'_> {
     /// # Errors
@@ -88,6 +91,9 @@ impl Checker<'_> {
         let parameters = self.parameters(&at("parameters"), kind, &request.parameters, kept);
         // Other keys would store an event twice that is delivered again.
         let keyed_by_source = before.map_or(self.view.buses_follow_links(), |before| before.extensions.keyed_by_source);
+        // A target that was set up for speed without order stays so.
+        let is_unordered = before.is_some_and(|before| before.concurrency > 1 && !before.extensions.keeps_order);
+        let keeps_order = request.concurrency > 1 && !is_unordered && self.view.cluster_version >= ORDER_SINCE;
         let mut spec = TargetSpec {
             id: request.id.clone(),
             kind: request.kind.clone(),
@@ -102,7 +108,7 @@ impl Checker<'_> {
             dead_letters,
             concurrency: request.concurrency,
             events_per_second: request.events_per_second,
-            extensions: TargetSpecExtensions { keyed_by_source },
+            extensions: TargetSpecExtensions { keyed_by_source, keeps_order },
         };
         self.find_references(&at("parameters"), kind, bus, &mut spec)?;
         let opened = open::target(&Writer::new(self.buses, None, Default::default()), &self.view.catalog, &spec);

@@ -3,19 +3,27 @@
 use causeway_api::bus_source::{
     KafkaSourceSettings, PutSource, RocketmqSourceSettings, ScheduleSettings, WebhookSettings,
 };
-use causeway_core::bus::{KafkaSource, Origin, RocketmqSource, ScheduleSource, Setting, SourceSpec, WebhookSource};
+use causeway_core::bus::{
+    KafkaSource, Origin, ReadOptions, RocketmqSource, ScheduleSource, Setting, SourceSpec, SourceSpecExtensions,
+    WebhookSource,
+};
 use causeway_core::error_code::ErrorCode;
+use causeway_core::rules::BodyFormat;
 use causeway_core::state::State;
 use causeway_core::topic::StartPosition;
 use causeway_replication::clock;
 use causeway_replication::topic_name::Access;
+use causeway_rules::sql92;
 use causeway_rules::tag::TagExpression;
 use causeway_rules::transform::MAXIMUM_CHARACTERS;
 use serde::de::IgnoredAny;
 use zeroize::Zeroizing;
 
 use super::{Checked, Checker, shown_topic};
-use crate::source::{schedule, webhook};
+use crate::source::{charset, schedule, webhook};
+
+/// Version of the cluster from which sources have [`ReadOptions`].
+pub const OPTIONS_SINCE: u16 = 8;
 
 const METHODS: [&str; 9] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "TRACE", "CONNECT"];
 /// Maximum length of each list of a webhook.
@@ -29,6 +37,7 @@ impl Checker<'_> {
         let description = self.description(&request.description);
         let before = name.as_ref().and_then(|name| self.view.catalog.sources.get(name)).map(|stored| &stored.spec);
         let origin = self.origin(request, before.map(|before| &before.origin));
+        let options = self.read_options(request, before.map(|before| &before.extensions.options));
         let annotation = before
             .filter(|before| Some(&before.origin) == origin.as_ref())
             .and_then(|before| before.annotation.clone());
@@ -38,7 +47,7 @@ impl Checker<'_> {
             description,
             origin,
             annotation,
-            extensions: Default::default(),
+            extensions: SourceSpecExtensions { options },
         }))
     }
 
@@ -54,6 +63,42 @@ impl Checker<'_> {
                 None
             }
         }
+    }
+
+    pub(super) fn read_options(&mut self, request: &PutSource, before: Option<&ReadOptions>) -> ReadOptions {
+        let given = |text: &Option<String>| Some(text.as_ref()?.trim().to_owned()).filter(|text| !text.is_empty());
+        let mut options = ReadOptions::default();
+        let (kind, format) = match (&request.rocketmq, &request.kafka) {
+            (Some(RocketmqSourceSettings { body_format, charset, group, sql, .. }), _) => {
+                [options.charset, options.group, options.sql] = [charset, group, sql].map(given);
+                ("rocketmq", *body_format)
+            }
+            (_, Some(KafkaSourceSettings { body_format, charset, group, region, .. })) => {
+                [options.charset, options.group, options.region] = [charset, group, region].map(given);
+                options.value_format = *body_format;
+                ("kafka", *body_format)
+            }
+            _ => ("", None),
+        };
+        if options != ReadOptions::default() {
+            self.expect_since(kind, OPTIONS_SINCE);
+        }
+        match options.charset.as_deref().map(charset) {
+            Some(None) => self.refuse(&format!("{kind}.charset"), "write a name such as GBK, Big5 or UTF-16LE"),
+            Some(_) if format == Some(BodyFormat::Binary) => {
+                self.refuse(&format!("{kind}.charset"), "a binary body has none: leave it out");
+            }
+            _ => {}
+        }
+        if let Some(Err(error)) = options.sql.as_deref().map(sql92::Expression::parse) {
+            self.add(ErrorCode::InvalidFilter, "rocketmq.sql", error);
+        }
+        for (name, text) in [("group", &options.group), ("region", &options.region)] {
+            if text.as_ref().is_some_and(|text| text.len() > 255 || text.contains(char::is_control)) {
+                self.refuse(&format!("{kind}.{name}"), "write at most 255 bytes, and no control character");
+            }
+        }
+        ReadOptions { resets: before.map_or(0, |before| before.resets), ..options }
     }
 
     fn start(&mut self, field: &str, start: StartPosition) -> StartPosition {
@@ -85,11 +130,8 @@ impl Checker<'_> {
     fn kafka(&mut self, settings: &KafkaSourceSettings) -> Option<KafkaSource> {
         self.kind("kafka", "kafka")?;
         let (topic, start) = (settings.topic.trim().to_owned(), self.start("kafka.start", settings.start));
-        if !(1..=249).contains(&topic.len())
-            || !topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-        {
-            self.refuse("kafka.topic", "a Kafka topic is 1 to 249 letters, digits, '.', '_' or '-'");
-        }
+        #[cfg(feature = "kafka")]
+        causeway_targets::kafka::check_topic(&topic).unwrap_or_else(|why| self.refuse("kafka.topic", why));
         let connection = self.name("kafka.connection", &settings.connection)?;
         #[cfg(feature = "kafka")]
         self.add_below(
@@ -160,19 +202,22 @@ impl Checker<'_> {
 #[must_use]
 pub fn shown_source(view: &State, source: &SourceSpec) -> PutSource {
     let (name, bus, description) = (source.name.to_string(), source.bus.to_string(), source.description.clone());
-    PutSource { name, bus, description, ..shown_origin(view, &source.origin) }
+    PutSource { name, bus, description, ..shown_origin(view, &source.origin, &source.extensions.options) }
 }
 
-pub(super) fn shown_origin(view: &State, origin: &Origin) -> PutSource {
+pub(super) fn shown_origin(view: &State, origin: &Origin, options: &ReadOptions) -> PutSource {
+    let ReadOptions { group, charset, sql, value_format, region, .. } = options.clone();
     let mut shown = PutSource::default();
     match origin.clone() {
         Origin::Application => {}
         Origin::Rocketmq(RocketmqSource { topic, tag, start, body_format }) => {
             let (instance, topic) = (topic.instance.to_string(), shown_topic(view, &topic));
-            shown.rocketmq = Some(RocketmqSourceSettings { instance, topic, tag, start, body_format });
+            shown.rocketmq =
+                Some(RocketmqSourceSettings { instance, topic, tag, start, body_format, charset, group, sql });
         }
         Origin::Kafka(KafkaSource { connection, topic, start }) => {
-            shown.kafka = Some(KafkaSourceSettings { connection: connection.to_string(), topic, start });
+            let (connection, body_format) = (connection.to_string(), value_format);
+            shown.kafka = Some(KafkaSourceSettings { connection, topic, start, body_format, charset, group, region });
         }
         Origin::Webhook(WebhookSource { methods, addresses, referers, .. }) => {
             shown.webhook = Some(WebhookSettings { methods, addresses, referers });

@@ -1,37 +1,46 @@
 //! A Kafka topic as a source. The records of one partition stay in order on the bus.
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
+mod offsets;
+mod records;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use causeway_core::backoff::Backoff;
-use causeway_core::bus::{Catalog, KafkaSource, Offsets, Position};
+use causeway_core::bus::{Catalog, KafkaSource, Position, ReadOptions};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
-use causeway_core::rules::BodyFormat;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
 use causeway_targets::Outcome;
-use causeway_targets::event::{KAFKA_TYPE, PARTITION_KEY};
-use causeway_targets::kafka::{Fetched, KafkaCluster, KafkaPartition, KafkaRecord, KafkaTopic, Start, missing_topic};
+use causeway_targets::kafka::{Fetched, KafkaCluster, KafkaPartition, KafkaReader, KafkaTopic, Start, missing_topic};
 use causeway_targets::parameters::Fault;
 use futures::StreamExt as _;
-use futures::future::try_join_all;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Attributes, Outlet, write_bytes};
+use self::offsets::offsets;
+pub(crate) use self::offsets::{ends, group_offsets, newest};
+use self::records::Records;
+use super::{Inlet, Made, Outlet};
 use crate::Buses;
-use crate::cloud_event::{NewEvent, Stamp, quoted};
+use crate::allowance::Allowance;
 use crate::open::{Revealed, first_fault};
+
+/// The attribute `source` in an event stream.
+const SERVICE: &str = "acs:alikafka";
 
 /// Interval at which partitions are listed.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Number of partitions whose offsets are read at once.
-const AT_ONCE: usize = 16;
+/// Memory that one read is expected to take, in bytes.
+const READ_BYTES: usize = 4 << 20;
+
+const UNKNOWN_EPOCH: i32 = -1;
 
 /// Name of a position which says that the topic was created after the source, so that all its records are new.
 const CREATED_LATER: &str = "created-later";
@@ -52,7 +61,6 @@ async fn request<T>(request: impl Future<Output = Result<T, Outcome>>) -> Result
     }
 }
 
-/// Reads the secrets again each time.
 fn cluster_of(buses: &Buses, origin: &KafkaSource) -> Result<KafkaCluster, RequestError> {
     cluster(buses, &buses.view().catalog, &origin.connection).map_err(first_fault)
 }
@@ -62,35 +70,29 @@ fn id_lane(partition: i32) -> String {
     format!("id:{partition}")
 }
 
-async fn offsets(
-    cluster: &KafkaCluster,
-    topic: &KafkaTopic,
-    partitions: &[i32],
-    start: Start,
-) -> Result<Offsets, RequestError> {
-    let mut offsets: Offsets = partitions.iter().filter_map(|number| Some((id_lane(*number), topic.id()?))).collect();
-    for some in partitions.chunks(AT_ONCE) {
-        let read = |number: i32| async move {
-            Ok((number.to_string(), KafkaPartition::open(cluster, topic, number).await?.offset(start).await?))
-        };
-        offsets.extend(request(try_join_all(some.iter().copied().map(read))).await?);
-    }
-    Ok(offsets)
-}
-
-pub(super) async fn ends(buses: &Buses, origin: &KafkaSource) -> Result<Offsets, RequestError> {
-    let cluster = cluster_of(buses, origin)?;
-    match request(cluster.find(&origin.topic)).await? {
-        Some(topic) => offsets(&cluster, &topic, &Vec::from_iter(topic.partitions()), Start::Latest).await,
-        None => Ok([(CREATED_LATER.to_owned(), 0)].into()),
-    }
+/// Name of the position that holds the leader's epoch of the last record that is done, or of an earlier one.
+fn epoch_lane(partition: i32) -> String {
+    format!("epoch:{partition}")
 }
 
 struct Source<'r> {
     run: &'r Run,
     outlet: Outlet<'r>,
-    name: &'r Name,
     origin: &'r KafkaSource,
+    records: Records<'r>,
+    /// Set by the first listing that has the secrets.
+    reader: OnceLock<KafkaReader>,
+    allowance: Allowance,
+    /// The topic at its last listing.
+    listed: watch::Sender<Option<Arc<KafkaTopic>>>,
+}
+
+/// Why a partition is opened again.
+enum Again {
+    /// It has another leader. The old one may never say so, if it is cut off from the others.
+    Elected,
+    /// It is shorter than the position.
+    Shrunk,
 }
 
 enum Interrupted {
@@ -110,8 +112,21 @@ impl From<RequestError> for Interrupted {
     }
 }
 
-pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &KafkaSource) -> Result<(), Ended> {
-    let source = Source { run, outlet, name, origin };
+pub(super) async fn run(
+    run: &Run,
+    outlet: Outlet<'_>,
+    name: &Name,
+    settings @ (origin, _): (&KafkaSource, &ReadOptions),
+) -> Result<(), Ended> {
+    let source = Source {
+        run,
+        outlet,
+        origin,
+        records: Records::new(outlet.source(name, SERVICE), settings),
+        reader: OnceLock::new(),
+        allowance: Allowance::new(&run.feeds.budget),
+        listed: watch::Sender::default(),
+    };
     let (mut readers, mut known, mut waits) = (FuturesUnordered::new(), BTreeSet::new(), waits());
     let mut pause = Duration::ZERO;
     loop {
@@ -145,21 +160,32 @@ pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &Kaf
 }
 
 impl Source<'_> {
+    /// Reads the secrets again each time.
+    fn reader(&self) -> Result<&KafkaReader, RequestError> {
+        let cluster = cluster_of(self.outlet.buses(), self.origin)?;
+        let Some(reader) = self.reader.get() else {
+            return Ok(self.reader.get_or_init(|| KafkaReader::new(cluster, &self.origin.topic)));
+        };
+        reader.set_cluster(cluster);
+        Ok(reader)
+    }
+
     /// Lists the partitions, and gives each a position. An added one is read whole, whatever its times are.
     async fn discover(&self) -> Result<Vec<i32>, RequestError> {
-        let Self { run, outlet, origin, .. } = *self;
-        let cluster = cluster_of(outlet.buses(), origin)?;
-        let Some(topic) = request(cluster.find(&origin.topic)).await? else {
+        let (Self { run, origin, .. }, reader) = (self, self.reader()?);
+        let Some(topic) = request(reader.topic()).await? else {
             return Err(RequestError::new(ErrorCode::DeliveryFailed, missing_topic(&origin.topic).text()));
         };
         let new: Vec<i32> = topic.partitions().filter(|number| run.position(&number.to_string()).is_none()).collect();
         let is_first = new.contains(&0) && run.position(CREATED_LATER).is_none();
         let start = if is_first && run.reader.from.0 > 0 { Start::Time(run.reader.from.0) } else { Start::Earliest };
         // Partition 0 comes last, because it stands for all.
-        for (lane, offset) in offsets(&cluster, &topic, &new, start).await?.into_iter().rev() {
+        for (lane, offset) in offsets(reader, &topic, &new, start).await?.into_iter().rev() {
             run.advance(&lane, Position::at(offset));
         }
-        Ok(topic.partitions().collect())
+        let partitions = topic.partitions().collect();
+        self.listed.send_replace(Some(topic));
+        Ok(partitions)
     }
 
     async fn keep_reading(&self, number: i32) -> Ended {
@@ -183,110 +209,140 @@ impl Source<'_> {
         }
     }
 
-    /// Connects to a partition, and checks that its position still means the same record. None if the topic was created
-    /// again without it.
-    async fn open(&self, cluster: &KafkaCluster, number: i32, lane: &str) -> Result<Option<KafkaPartition>, Outcome> {
-        let (run, topic) = (self.run, cluster.topic(&self.origin.topic).await?);
+    /// Checks that the position in a partition still means the same record. None if the topic was created again
+    /// without that partition.
+    async fn open(&self, reader: &KafkaReader, number: i32, lane: &str) -> Result<Option<KafkaPartition>, Outcome> {
+        let (run, topic) = (self.run, reader.topic().await?.ok_or_else(|| missing_topic(&self.origin.topic))?);
         if topic.partitions().all(|known| known != number) {
             return Ok(None);
         }
-        let mut partition = KafkaPartition::open(cluster, &topic, number).await?;
+        let mut partition = KafkaPartition::new(reader, &topic, number)?;
         let mut is_replaced =
             run.position(&id_lane(number)).zip(topic.id()).is_some_and(|(known, id)| known.next != id);
+        let epoch = run.position(&epoch_lane(number)).and_then(|epoch| i32::try_from(epoch.next).ok());
+        if let Some((epoch, position)) = epoch.filter(|epoch| *epoch >= 0 && !is_replaced).zip(run.position(lane))
+            && let Some((epoch, end)) = partition.end_of_epoch(epoch).await?.filter(|(_, end)| *end < position.next)
+        {
+            tracing::warn!(reader = %run.id, partition = lane, offset = end, "the partition has lost records: goes on where it differs");
+            run.forget_skips(lane);
+            run.advance(lane, Position::at(end));
+            run.advance(&epoch_lane(number), Position::at(epoch.into()));
+        }
         if let Some(Position { next, stored_at: Some(at) }) = run.position(lane).filter(|_| !is_replaced) {
-            let last = partition.fetch(next - 1).await?.and_then(|fetched| fetched.records.into_iter().next());
+            let last = partition.fetch(next - 1).await?.map(|fetch| partition.committed(fetch)).transpose()?;
+            let last = last.and_then(|fetched| fetched.records.into_iter().next());
             is_replaced = last.is_some_and(|last| last.offset + 1 == next && last.timestamp != at.0);
         }
         if is_replaced {
-            self.read_again(lane, partition.offset(Start::Earliest).await?);
+            self.read_again(number, partition.offset(Start::Earliest).await?);
         }
         topic.id().into_iter().for_each(|id| run.advance(&id_lane(number), Position::at(id)));
         Ok(Some(partition))
     }
 
-    fn read_again(&self, lane: &str, first: i64) {
-        tracing::warn!(reader = %self.run.id, partition = lane, "the partition has other records now: reads it again");
-        self.run.forget_skips(lane);
-        self.run.advance(lane, Position::at(first));
+    fn read_again(&self, number: i32, first: i64) {
+        tracing::warn!(reader = %self.run.id, partition = number, "the partition has other records now: reads it again");
+        self.run.forget_skips(&number.to_string());
+        self.run.advance(&epoch_lane(number), Position::at(UNKNOWN_EPOCH.into()));
+        self.run.advance(&number.to_string(), Position::at(first));
     }
 
     /// Returns without an error if the partition does not exist.
     async fn read(&self, number: i32, lane: &str, waits: &mut Backoff) -> Result<(), Interrupted> {
-        let Self { run, outlet, origin, .. } = *self;
-        let cluster = cluster_of(outlet.buses(), origin)?;
-        let Some(mut partition) = run.unless_ended(request(self.open(&cluster, number, lane))).await?? else {
-            return Ok(());
-        };
-        while let Some(Position { next: from, .. }) = run.position(lane) {
-            if let Some(until) = run.skipped_until(lane, from) {
-                run.advance(lane, Position::at(until));
-                continue;
-            }
-            let fetched = run.unless_ended(request(partition.fetch(from))).await??;
-            run.clear(lane);
-            waits.succeeded();
-            let Some(Fetched { mut records, next, end }) = fetched else {
-                let first = run.unless_ended(request(partition.offset(Start::Earliest))).await??;
-                if from < first {
-                    outlet.miss(run, lane, from..first).await?;
-                    run.advance(lane, Position::at(first));
-                } else {
-                    self.read_again(lane, first);
-                }
-                continue;
-            };
-            run.set_end(lane, Some(end));
-            if next > from {
-                let stored_at =
-                    records.last().filter(|last| last.offset + 1 == next).map(|last| Timestamp(last.timestamp));
-                records.retain(|record| run.skipped_until(lane, record.offset).is_none());
-                let stamp = outlet.stamp();
-                let events = records.iter().map(|record| (record.offset, self.event(number, record, &stamp))).collect();
-                outlet.take(run, lane, events, Position { next, stored_at }).await?;
+        let Self { run, outlet, .. } = *self;
+        let (reader, mut was_short_at) = (self.reader.get().ok_or(Ended)?, None);
+        while let Some(mut partition) = run.unless_ended(request(self.open(reader, number, lane))).await?? {
+            let ((inlet, taking), mut epochs) = (outlet.open(run, lane), VecDeque::new());
+            let (read, taken) = join(self.fetch((&mut partition, number), inlet, &mut epochs, waits), taking).await;
+            self.note_epoch(number, &mut epochs);
+            taken?;
+            let position = run.position(lane);
+            // The next opening looks for the place where the logs diverge, which old brokers do not tell.
+            if matches!(read?, Again::Shrunk) && std::mem::replace(&mut was_short_at, position) == position {
+                self.read_again(number, run.unless_ended(request(partition.offset(Start::Earliest))).await??);
             }
         }
         Ok(())
     }
 
-    fn event(&self, partition: i32, record: &KafkaRecord, stamp: &Stamp) -> NewEvent {
-        let (KafkaSource { connection, topic, .. }, KafkaRecord { offset, timestamp, .. }) = (self.origin, record);
-        let header = |(key, value): &(String, Option<Bytes>)| {
-            let mut header = format!("{{\"key\":{},", quoted(key));
-            match value {
-                Some(bytes) => write_bytes(&mut header, "value", bytes, Some(BodyFormat::Text)),
-                None => header.push_str("\"value\":null"),
+    /// Keeps the epoch of the last read that is done. `epochs` has each with the offset behind its first read.
+    fn note_epoch(&self, number: i32, epochs: &mut VecDeque<(i32, i64)>) {
+        let done = self.run.position(&number.to_string()).map_or(0, |position| position.next);
+        while let Some((epoch, _)) = epochs.pop_front_if(|(_, next)| *next <= done) {
+            self.run.advance(&epoch_lane(number), Position::at(epoch.into()));
+        }
+    }
+
+    /// Reads ahead of the position, as far as the inlet takes it.
+    async fn fetch(
+        &self,
+        (partition, number): (&mut KafkaPartition, i32),
+        inlet: Inlet,
+        epochs: &mut VecDeque<(i32, i64)>,
+        waits: &mut Backoff,
+    ) -> Result<Again, Interrupted> {
+        let (run, lane) = (self.run, &number.to_string());
+        let mut from = run.position(lane).ok_or(Ended)?.next;
+        let mut end = run.unless_ended(request(partition.offset(Start::Latest))).await??;
+        run.set_end(lane, Some(end));
+        while self.listed.borrow().as_ref().is_none_or(|topic| topic.leader_epoch(number) <= partition.leader_epoch) {
+            inlet.ready().await?;
+            self.note_epoch(number, epochs);
+            if let Some(until) = run.skipped_until(lane, from) {
+                from = until;
+                epochs.push_back((UNKNOWN_EPOCH, from));
+                inlet.put(Made::new(Vec::new(), Position::at(until))).await?;
+                continue;
             }
-            header + "}"
-        };
-        let headers = format!(
-            "{{\"headers\":[{}],\"isReadOnly\":false}}",
-            Vec::from_iter(record.headers.iter().map(header)).join(",")
-        );
-        let mut data = String::new();
-        let _ = write!(
-            data,
-            "{{\"topic\":{},\"partition\":{partition},\"offset\":{offset},\"timestamp\":{timestamp},\"headers\":{headers}",
-            quoted(topic)
-        );
-        for (name, bytes, format) in [("key", &record.key, Some(BodyFormat::Text)), ("value", &record.value, None)] {
-            if let Some(bytes) = bytes {
-                data.push(',');
-                write_bytes(&mut data, name, bytes, format);
+            // At the end, a fetch waits for records, and must not keep other partitions from reading.
+            let reserve = || run.unless_ended(self.allowance.reserve(READ_BYTES));
+            let room = if from < end { Some(reserve().await?) } else { None };
+            let fetch = async { if room.is_some() { partition.fetch(from).await } else { partition.wait(from).await } };
+            let fetch = run.unless_ended(request(fetch)).await??;
+            run.clear(lane);
+            waits.succeeded();
+            let Some(fetch) = fetch else {
+                let first = run.unless_ended(request(partition.offset(Start::Earliest))).await??;
+                if from >= first {
+                    return Ok(Again::Shrunk);
+                }
+                inlet.put(Made { missing: Some(from..first), ..Made::new(Vec::new(), Position::at(first)) }).await?;
+                from = first;
+                epochs.push_back((UNKNOWN_EPOCH, from));
+                continue;
+            };
+            run.set_end(lane, Some(fetch.end()));
+            end = fetch.stable_end();
+            if fetch.is_empty() {
+                // A batch that is too large for a shared response comes with the next one.
+                end = if room.is_some() { from } else { end };
+                continue;
+            }
+            let room = if let Some(room) = room { room } else { reserve().await? };
+            let fetched = request(std::future::ready(partition.committed(fetch))).await?;
+            if fetched.next > from {
+                epochs.extend(
+                    epochs
+                        .back()
+                        .is_none_or(|(last, _)| *last != fetched.epoch)
+                        .then_some((fetched.epoch, fetched.next)),
+                );
+                from = fetched.next;
+                let made = self.made(partition, number, fetched);
+                drop(room);
+                inlet.put(made).await?;
             }
         }
-        data.push('}');
-        // The time tells records apart after a topic was created again.
-        let (id, subject) =
-            (format!("{topic}-{partition}-{offset}-{timestamp}"), format!("acs:alikafka:{connection}:topic:{topic}"));
-        let mut members = Attributes {
-            id: &id,
-            source: self.outlet.source(self.name, "acs:alikafka"),
-            kind: KAFKA_TYPE,
-            subject: &subject,
-            time: *timestamp,
-        }
-        .with_data(data);
-        members.push((PARTITION_KEY.into(), format!("\"{topic}/{partition}\"").into()));
-        NewEvent::write(&members, stamp)
+        Ok(Again::Elected)
+    }
+
+    fn made(&self, partition: &KafkaPartition, number: i32, Fetched { records, next, .. }: Fetched) -> Made {
+        let (lane, stamp) = (number.to_string(), self.outlet.stamp());
+        let stored_at = records.last().filter(|last| last.offset + 1 == next).map(|last| Timestamp(last.timestamp));
+        let wanted = records.iter().filter(|record| self.run.skipped_until(&lane, record.offset).is_none());
+        let events =
+            wanted.map(|record| (record.offset, self.records.event((&partition.cluster_id, number), record, &stamp)));
+        let made = Made::new(events.collect(), Position { next, stored_at });
+        Made { share: Some(self.allowance.count(made.bytes())), ..made }
     }
 }

@@ -96,7 +96,7 @@ impl Schedule {
 pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &ScheduleSource) -> Result<(), Ended> {
     let subject = match outlet {
         Outlet::Bus(_, bus) => Account::of_bus(&outlet.buses().view(), &bus.name).source_arn(&bus.name, name),
-        Outlet::Target(_) => name.to_string(),
+        Outlet::Target(..) => name.to_string(),
     };
     let data = format!(
         "{{\"TimeZone\":{},\"Schedule\":{},\"UserData\":{}}}",
@@ -130,7 +130,7 @@ pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &Sch
             };
             let event = NewEvent::write(&attributes.with_data(data.clone()), &outlet.stamp());
             let events = if run.skipped_until(LANE, time).is_some() { Vec::new() } else { vec![(time, event)] };
-            outlet.take(run, LANE, events, Position::at(from)).await?;
+            outlet.take(run, LANE, super::Made::new(events, Position::at(from))).await?;
         }
     }
     run.set_problem(WHOLE, ErrorCode::InvalidRequest, "the schedule has no further time");

@@ -10,6 +10,7 @@ use causeway_core::state::State;
 
 use super::{Finding, any};
 use crate::observe::Facts;
+use crate::roll_call::report::left_behind;
 use crate::text::counted;
 
 /// Interval at which clients ask for routes and send heartbeats by default, in seconds.
@@ -35,6 +36,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         // A failover that only waits to close the lost instance has the finding `Undecided`.
         (link.is_moving() || link.operation.is_some() && !link.undecided).then_some(Finding::Moving),
         is_overdue.then_some(Finding::NotRehearsed(days)),
+        any(left_behind(link), Finding::LeftBehind),
     ];
     if !serving.is_empty() {
         let holds_all = |at: &&Name| serving.iter().all(|node| is_near(view, node, at));

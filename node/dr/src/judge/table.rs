@@ -203,6 +203,7 @@ table! {
     }
     Rehearsal {
         [warn    -       -       -       -     ] NotRehearsed(Option<u64>)
+        [warn    -       -       -       -     ] LeftBehind(Vec<String>)
     }
     Objective {
         [warn    -       -       -       -     ] RpoMissed(Goal)

@@ -216,6 +216,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         NotRehearsed(None) => "the link has never been switched".to_owned(),
         NotRehearsed(Some(days)) => format!("the last move was {days} days ago"),
+        LeftBehind(names) => format!("a move has left applications behind: {}", named(names)),
         RpoMissed(goal) => goal.sentence("RPO"),
         RtoMissed(goal) => goal.sentence("RTO"),
         RoutesInOneRegion(at) => format!("all nodes that serve routes are in the region of {at}"),
@@ -363,6 +364,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         RegionsUnknown(_) => "set node.region in the configuration of each node".to_owned(),
         Moving => format!("wait for it, or end it: causeway link abort {name}"),
         NotRehearsed(_) => format!("causeway link switchover {name} --to {to} --dry-run"),
+        LeftBehind(_) => format!("causeway link moves {name}"),
         RoutesInOneRegion(_) | RoutesNeedStandby => {
             "serve routes in both regions, and place a voter in a third one".to_owned()
         }

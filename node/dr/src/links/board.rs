@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use causeway_core::ids::{LinkId, Timestamp};
+use causeway_core::link::moves::RecordedPlan;
+use causeway_core::operation::OperationKind;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 
@@ -50,6 +52,7 @@ pub struct LinkBoard {
     rule_obstacles: Mutex<BTreeMap<LinkId, String>>,
     comparisons: Mutex<BTreeMap<LinkId, String>>,
     expired: Mutex<BTreeMap<LinkId, u64>>,
+    plans: Mutex<BTreeMap<LinkId, (OperationKind, RecordedPlan)>>,
     /// Differences of users. They are only checked on request, so they are not counted.
     access: Mutex<BTreeMap<LinkId, KnownDrift>>,
 }
@@ -151,6 +154,15 @@ impl LinkBoard {
         }
     }
 
+    /// The last plan that this node has made for a move.
+    pub(crate) fn plan(&self, link: LinkId) -> Option<(OperationKind, RecordedPlan)> {
+        self.plans.lock().unwrap_or_else(PoisonError::into_inner).get(&link).cloned()
+    }
+
+    pub(crate) fn note_plan(&self, link: LinkId, kind: OperationKind, plan: RecordedPlan) {
+        self.plans.lock().unwrap_or_else(PoisonError::into_inner).insert(link, (kind, plan));
+    }
+
     /// Drops deleted links.
     pub fn keep_current(&self, view: &State) {
         let ids: BTreeSet<LinkId> = view.links.values().map(|link| link.id).collect();
@@ -160,6 +172,7 @@ impl LinkBoard {
         self.rule_obstacles.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.comparisons.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.expired.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
+        self.plans.lock().unwrap_or_else(PoisonError::into_inner).retain(|link, _| ids.contains(link));
         self.clients.keep_current(view);
         self.traffic.keep_current(view);
         for known in [&self.drifts, &self.access] {

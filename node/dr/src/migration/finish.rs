@@ -23,8 +23,8 @@ use super::progress::Progress;
 use super::survey::{Reader, Survey, is_plain};
 use crate::context::{Asker, Context};
 use crate::judge::{Kind, judge};
+use crate::links::is_delivery;
 use crate::links::scope::all_topics_at;
-use crate::moves::draining::is_delivery;
 use crate::observe;
 
 /// Time for streams to reach the ends of their queues, in a full check and before a deletion. A dormant partition

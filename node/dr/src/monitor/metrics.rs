@@ -11,6 +11,7 @@ use causeway_api::readiness::Verdict;
 use causeway_core::format::approximate;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
+use causeway_core::link::moves::{Presence, Role, RollCall};
 use causeway_core::state::State;
 use causeway_runtime::status::StatusBoard;
 use causeway_runtime::status::survey::{StreamSurvey, survey};
@@ -21,6 +22,7 @@ use super::results::{LinkMonitor, Measurement};
 use crate::context::acts;
 use crate::links::board::LinkBoard;
 use crate::loss::{Loss, protects};
+use crate::roll_call::open_move;
 use crate::summary::by_link;
 
 /// Maximum number of consumer groups of a link with a series of their own.
@@ -31,6 +33,15 @@ const DRIFT_MAXIMUM_AGE: i64 = 900_000;
 
 const VERDICTS: [(Verdict, &str); 3] =
     [(Verdict::Ready, "ready"), (Verdict::AtRisk, "at_risk"), (Verdict::NotReady, "not_ready")];
+
+const PRESENCES: [(Presence, &str); 6] = [
+    (Presence::Arrived, "arrived"),
+    (Presence::Stayed, "stayed"),
+    (Presence::Silent, "silent"),
+    (Presence::Awaited, "awaited"),
+    (Presence::Quiet, "quiet"),
+    (Presence::Unknown, "unknown"),
+];
 
 /// Input of a scrape.
 #[derive(Debug, Clone, Copy)]
@@ -63,6 +74,7 @@ pub fn collect(page: &mut dyn Series, sources: &Sources<'_>) {
     for (name, link) in active() {
         let own = ("link", name.as_str());
         committed(page, own, link);
+        open_move(link, now).iter().flat_map(|record| &record.roll_call).for_each(|all| roll_call(page, own, all));
         copying(page, own, link, streams.get(name).map_or(&[][..], Vec::as_slice), now);
         let is_recent = |at: Timestamp| now.0.saturating_sub(at.0) < DRIFT_MAXIMUM_AGE;
         let drift = links.drift(link.id).filter(|_| links.compared_at(link.id).is_some_and(is_recent));
@@ -83,6 +95,15 @@ fn committed(page: &mut dyn Series, own: Own<'_>, link: &Link) {
     page.add(&names::LINK_RPO_OBJECTIVE, &[own], link.spec.objective.rpo_seconds.map(f64::from));
     page.add(&names::LINK_RTO_OBJECTIVE, &[own], link.spec.objective.rto_seconds.map(f64::from));
     page.count(&names::LINK_UNDECIDED, &[own], u64::from(link.undecided));
+}
+
+fn roll_call(page: &mut dyn Series, own: Own<'_>, roll_call: &RollCall) {
+    for (role, kind) in [(Role::Producers, "producers"), (Role::Consumers, "consumers")] {
+        for (presence, state) in PRESENCES {
+            let count = roll_call.count(role, presence);
+            page.count(&names::LINK_ROLL_CALL, &[own, ("kind", kind), ("state", state)], count.into());
+        }
+    }
 }
 
 fn copying(page: &mut dyn Series, own: Own<'_>, link: &Link, streams: &[StreamSurvey<'_>], now: Timestamp) {

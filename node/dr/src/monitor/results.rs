@@ -16,6 +16,9 @@ const REST_FACTOR: u32 = 10;
 const SHORTEST_REST: Duration = Duration::from_secs(30);
 const LONGEST_REST: Duration = Duration::from_secs(120);
 
+/// Time by which a check may be early, to be made together with another one.
+const EARLY: Duration = Duration::from_secs(15);
+
 /// Age from which a result is not reported. Longer than a round over the maximum number of links.
 const MAXIMUM_AGE: Duration = Duration::from_secs(360);
 
@@ -78,13 +81,17 @@ impl LinkMonitor {
         (found.describes(link) && now.saturating_duration_since(found.began) < MAXIMUM_AGE).then_some(found)
     }
 
-    /// The link that is due and was checked longest ago. Drops the results of deleted links.
-    pub fn next<'a>(&self, view: &'a State, running: &BTreeSet<LinkId>, now: Instant) -> Option<&'a Link> {
+    /// The links to check now, those that were checked longest ago first. Once one is due, those that soon will be join
+    /// it, and share the tables of their brokers. Drops the results of deleted links.
+    pub fn due<'a>(&self, view: &'a State, running: &BTreeSet<LinkId>, now: Instant) -> Vec<&'a Link> {
         let mut results = self.results();
         results.retain(|id, _| view.link_by_id(*id).is_some());
-        let is_due = |link: &&Link| results.get(&link.id).is_none_or(|last| !last.describes(link) || last.is_due(now));
-        let due = view.links.values().filter(|link| !running.contains(&link.id)).filter(is_due);
-        due.min_by_key(|link| results.get(&link.id).map(|last| last.began))
+        let is_due =
+            |link: &Link, at| results.get(&link.id).is_none_or(|last| !last.describes(link) || last.is_due(at));
+        let idle = view.links.values().filter(|link| !running.contains(&link.id));
+        let mut due = Vec::from_iter(idle.filter(|link| is_due(link, now + EARLY)));
+        due.sort_by_key(|link| (!is_due(link, now), results.get(&link.id).map(|last| last.began)));
+        if due.first().is_some_and(|link| is_due(link, now)) { due } else { Vec::new() }
     }
 }
 
@@ -98,15 +105,30 @@ mod tests {
     fn a_link_rests_longer_after_a_slow_check_and_not_after_a_change() {
         let view = with_a_link();
         let (link, monitor, began) = (&view.links[&name("dr")], LinkMonitor::default(), Instant::now());
-        let is_due = |second| monitor.next(&view, &BTreeSet::new(), began + Duration::from_secs(second)).is_some();
+        let is_due = |second| !monitor.due(&view, &BTreeSet::new(), began + Duration::from_secs(second)).is_empty();
         assert!(is_due(0));
-        assert!(monitor.next(&view, &[link.id].into(), began).is_none(), "its check is in flight");
+        assert!(monitor.due(&view, &[link.id].into(), began).is_empty(), "its check is in flight");
         for (took, due) in [(1, 31), (5, 55), (20, 140)] {
             monitor.note(link.id, Measurement { took: Duration::from_secs(took), ..measured(link, began) });
             assert_eq!([is_due(due - 1), is_due(due)], [false, true], "after {took} s");
         }
         monitor.note(link.id, Measurement { version: link.version - 1, ..measured(link, began) });
         assert!(is_due(0));
+    }
+
+    #[test]
+    fn links_that_are_almost_due_join_one_that_is() {
+        let (mut view, monitor, began) = (with_a_link(), LinkMonitor::default(), Instant::now());
+        let first = view.links.remove(&name("dr")).unwrap();
+        for (number, checked) in [(1, 10), (2, 0), (3, 20)] {
+            let link = Link { id: LinkId(number), ..first.clone() };
+            let began = began + Duration::from_secs(checked);
+            monitor.note(link.id, Measurement { took: Duration::ZERO, ..measured(&link, began) });
+            view.links.insert(name(&format!("dr{number}")), link);
+        }
+        let due = |second| monitor.due(&view, &BTreeSet::new(), began + Duration::from_secs(second));
+        assert!(due(29).is_empty());
+        assert_eq!(Vec::from_iter(due(30).iter().map(|link| link.id.0)), [2, 1]);
     }
 
     #[test]

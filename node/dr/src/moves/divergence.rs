@@ -22,6 +22,7 @@ use causeway_replication::transform::passed::LoopTarget;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, Error, Pull, PullRequest};
 use futures::StreamExt as _;
+use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
@@ -102,6 +103,16 @@ pub async fn open_transactions(context: &Context, view: &State, link: &Link) -> 
     let (client, masters) = client_and_masters(&context.instances, link.standby()).await.ok()?;
     let answers = view.brokers_of_link(link, link.standby()).into_iter().all(|broker| masters.contains(&broker.into()));
     primary::open_transactions(&client, &masters, &topics_at(view, link, link.standby())).await.filter(|_| answers)
+}
+
+/// Transactions that the standby has given up since the last move; none if a broker does not tell.
+pub async fn discarded_transactions(context: &Context, view: &State, link: &Link) -> Option<u64> {
+    let began = link.last_move().map(|record| record.began);
+    let Some(since) = began.or(link.extensions.moved_at).or(link.both_ways_since) else { return Some(0) };
+    let (client, _) = client_and_masters(&context.instances, link.standby()).await.ok()?;
+    let (brokers, topics) = (view.brokers_of_link(link, link.standby()), topics_at(view, link, link.standby()));
+    let answers = join_all(brokers.into_iter().map(|broker| client.discarded_transactions(broker, since.0))).await;
+    primary::sum_transactions(answers, &topics)
 }
 
 impl Stranded {

@@ -9,21 +9,18 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::Operation;
 use causeway_core::partition::{Partition, PartitionId};
-use causeway_core::provenance;
 use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::QueueId;
 use causeway_replication::rocketmq::queue_of;
-use causeway_rocketmq::wire::record::Record;
-use causeway_rocketmq::wire::sys_flag;
 use causeway_rocketmq::{Client, Pull, PullRequest, Queue};
 use causeway_runtime::connections::{ClientPool, Purpose};
 use causeway_runtime::queue_life;
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::time::Instant;
 
-use crate::links::{CONCURRENCY, bus_topics};
+use crate::links::{CONCURRENCY, bus_topics, is_delivery};
 
 /// Number of queues whose ends are read concurrently. Each attempt reads all, which may be thousands in a far region.
 const ENDS_CONCURRENCY: usize = 256;
@@ -109,14 +106,6 @@ async fn pass_deliveries(
     });
     let passed: Vec<_> = futures::stream::iter(reads).buffered(CONCURRENCY).collect().await;
     known.extend(passed.into_iter().flatten());
-}
-
-/// True for a delayed message that fell due, a committed transaction, a dead letter, and a copy.
-pub(crate) fn is_delivery(record: &Record) -> bool {
-    record.sys_flag & sys_flag::TRANSACTION == sys_flag::TRANSACTION_COMMIT
-        || ["REAL_TOPIC", "TIMER_OUT_MS", "RETRY_TOPIC", provenance::PROPERTY]
-            .iter()
-            .any(|name| record.property(name).is_some())
 }
 
 /// Keeps the ends that open topics had at the first check. They never become quiet, and are copied later as well.

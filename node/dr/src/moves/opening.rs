@@ -3,7 +3,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,7 +131,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
     }
 
     /// Commits the number of topics that are left whenever it has fallen.
-    async fn show_progress(&self, link: &Link, at: &Name, left: &Cell<usize>) -> Infallible {
+    async fn show_progress(&self, link: &Link, at: &Name, left: &Cell<usize>) -> ! {
         let mut shown = usize::MAX;
         loop {
             sleep(PROGRESS).await;

@@ -9,6 +9,7 @@ use causeway_api::finding::{FindingView, MoveVerdict};
 use causeway_api::operation::{FollowerCost, MovePlan};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
+use causeway_core::link::moves::RecordedPlan;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
 use causeway_replication::request_error::RequestError;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::context::{Asker, Committer, Context};
 use crate::judge::{Consent, Finding, Judgement, Kind, Question, buses, judge, text};
+use crate::loss::Loss;
 use crate::observe::{FAILOVER_TIMEOUT, Facts, Liveness};
 use crate::text::counted;
 
@@ -156,6 +158,13 @@ impl<'a> Move<'a> {
         }
     }
 
+    fn recorded(&self) -> RecordedPlan {
+        let findings = self.judgement.answer(self.question(), self.consent);
+        let findings = findings.into_iter().map(|(_, finding)| finding.kind().name()).collect();
+        let Loss { not_copied, skipped, repeated, .. } = self.judgement.loss;
+        RecordedPlan { at: self.judgement.facts.now, findings, not_copied, skipped, repeated }
+    }
+
     /// Effects on other links and on buses.
     pub(crate) fn side_effects(&self) -> Vec<String> {
         let (facts, link) = (&self.judgement.facts, self.link());
@@ -228,6 +237,7 @@ impl<'a> Examiner<'a, '_> {
             let found = Move { kind: self.kind, consent: self.consent, judgement };
             let may_pass = found.objections().map(|finding| TRANSIENT.contains(&finding.kind())).min() == Some(true);
             if !may_pass || self.began.elapsed() >= TRANSIENT_TIMEOUT {
+                self.context.links.note_plan(link.id, self.kind, found.recorded());
                 return found;
             }
             sleep(RETRY_INTERVAL).await;

@@ -147,6 +147,9 @@ pub struct Comparison {
     pub deleted: BTreeSet<String>,
     /// Set if only these groups were compared, because nothing has changed for the others.
     pub only: Option<BTreeSet<String>>,
+    /// Those of them that were passed over, because they consume at the target. Translating their offsets would read
+    /// each copy at the source again.
+    pub moved_on: BTreeSet<String>,
     /// Highest offset of a compared group in each partition, if it is past the checkpoint.
     pub past_checkpoints: BTreeMap<PartitionId, i64>,
     /// Committed offsets at the source, by the full names of their groups. Only [`look`] sets them.
@@ -318,6 +321,12 @@ pub(super) async fn look_again(
         Some((group.clone(), queues.with_refilled(committed, present)?))
     }));
     selected.extend(completed.iter().map(|(group, offsets)| (group.clone(), offsets)));
+    let past_checkpoints = queues.past_checkpoints(selected.values().copied());
+    let is_routine = only.is_some() && missing_sources.is_empty() && missing_targets.is_empty();
+    let moved_on = selected.extract_if(.., |group, consumed| {
+        is_routine && queues.has_moved_on(group, consumed, target.groups.get(&ends.target_names.full(group)))
+    });
+    let moved_on = moved_on.map(|(group, _)| group).collect();
     // Groups that pop have committed more than they have consumed.
     let popped = selected
         .iter()
@@ -350,7 +359,8 @@ pub(super) async fn look_again(
         deleted,
         missing,
         compared: queues.first_partitions(),
-        past_checkpoints: queues.past_checkpoints(selected.values().copied()),
+        past_checkpoints,
+        moved_on,
         left_out: scope.left_out.clone(),
         only,
         at_source: BTreeMap::new(),

@@ -164,6 +164,14 @@ pub(super) fn noted_now(looks: &BTreeMap<GroupTopic, GroupLook>, mut before: Not
     noted
 }
 
+/// Drops the offsets of groups that are no longer followed. An outdated one would later pass for a commit.
+pub(super) fn forget_noted(noted: &mut Notes, groups: &BTreeSet<String>) {
+    for group in groups {
+        let [first, end] = [group.clone(), format!("{group}\0")].map(|group| (group, TopicQueue::first_of("")));
+        noted.extract_if(first..end, |_, _| true).for_each(drop);
+    }
+}
+
 /// Homes of groups that are new in a topic: the target if they already have offsets there, otherwise the source.
 pub(super) fn first_homes(
     view: &State,

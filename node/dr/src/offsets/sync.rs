@@ -41,6 +41,7 @@ use causeway_core::partition::Partition;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_core::topic::Endpoint;
+use causeway_replication::clock;
 use causeway_replication::lease::Lease;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::ClientPool;
@@ -59,7 +60,9 @@ use crate::offsets::groups::{Compared, look_again};
 use crate::offsets::groups::{Ends, Scope, TargetOffsets, TopicQueue};
 use crate::offsets::idle_groups::{End, IdleGroups};
 use crate::offsets::leftovers::{Loss, try_clamp};
-use crate::offsets::policy::{Judgement, Noted, Notes, advances_own, first_homes, judge, noted_now, place_at_start};
+use crate::offsets::policy::{
+    Judgement, Noted, Notes, advances_own, first_homes, forget_noted, judge, noted_now, place_at_start,
+};
 use crate::offsets::pops::Pops;
 use crate::offsets::shared_queues::SharedQueues;
 use crate::offsets::stream_groups::{StreamGroups, named_at};
@@ -206,7 +209,7 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
             memory.remarks.waiting = memory.turns.waiting.clone();
             let GroupRemarks { failures, held_back, waiting } = &memory.remarks;
             memory.compared.due.add(failures.keys().chain(held_back.keys()).chain(waiting).cloned());
-            memory.log.note(&link.spec.name, &memory.remarks.failures);
+            memory.log.note(link, &memory.remarks.failures, clock::now());
             memory.rests.note(
                 visitor.view,
                 link,
@@ -320,6 +323,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         );
         let has_all = comparison.is_complete() && !self.view.is_comparing(self.link);
         memory.noted = noted_now(looks, std::mem::take(&mut memory.noted), has_all);
+        forget_noted(&mut memory.noted, &comparison.moved_on);
         memory.turns.note(&now, looks, comparison.only.is_none());
         memory.shared.note(self.view, &comparison);
         let states = (self.view, &*now);

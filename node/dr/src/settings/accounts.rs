@@ -16,6 +16,9 @@ use crate::settings::{Difference, Remedy, Setting};
 const PUB: &str = "Pub";
 const SUB: &str = "Sub";
 
+/// Needed to look up offsets, for which 1.0 asks no right. It also finds messages by key, so it comes only with `Sub`.
+const GET: &str = "Get";
+
 /// Version 1.0 keeps the right on a group as that on its retry topic.
 const RETRY: &str = "%RETRY%";
 
@@ -129,7 +132,10 @@ pub(super) fn entries(
         let default = if is_unlimited { "PUB|SUB" } else { default.as_deref().unwrap_or_default() };
         let entry = |policy, name: &str, right: &str| {
             let is_allowed = !allowed(right, possible).is_empty();
-            let actions = allowed(if is_allowed { right } else { "PUB|SUB" }, possible);
+            let mut actions = allowed(if is_allowed { right } else { "PUB|SUB" }, possible);
+            if is_allowed && actions.contains(SUB) {
+                actions.insert(GET.to_owned());
+            }
             let resource = format!("{kind}:{name}");
             AccessEntry { policy, resource, actions, source_addresses: BTreeSet::new(), is_allowed }
         };
@@ -188,15 +194,19 @@ mod tests {
     }
 
     #[test]
-    fn no_account_gains_a_right() {
+    fn an_account_keeps_its_rights_and_gains_none() {
         for (pattern, account, expected) in [
             ("*", json!({}), ""),
-            ("*", json!({ "default_topic_perm": "SUB", "topic_perms": ["a = SUB|PUB"] }), "Topic:*+Sub Topic:a+PubSub"),
-            ("a*", json!({ "default_topic_perm": "SUB" }), "Topic:a+Sub Topic:ab+Sub defaultTopicPerm?"),
+            (
+                "*",
+                json!({ "default_topic_perm": "SUB", "topic_perms": ["a = SUB|PUB"] }),
+                "Topic:*+GetSub Topic:a+GetPubSub",
+            ),
+            ("a*", json!({ "default_topic_perm": "SUB" }), "Topic:a+GetSub Topic:ab+GetSub defaultTopicPerm?"),
             (
                 "*",
                 json!({ "default_topic_perm": "PUB|SUB", "topic_perms": ["a=SUB"] }),
-                "Topic:a+Sub Topic:ab+PubSub defaultTopicPerm?",
+                "Topic:a+GetSub Topic:ab+GetPubSub defaultTopicPerm?",
             ),
             ("*", json!({ "topic_perms": ["a=ANY", "ab=PUB", "ab=pub"] }), "Topic:a-PubSub Topic:ab-PubSub"),
             ("*", json!({ "topic_perms": ["a*=PUB"], "group_perms": ["*=SUB"] }), "Topic:a*? Group:*?"),
@@ -205,8 +215,9 @@ mod tests {
                 json!({ "topic_perms": ["%RETRY%g=DENY"], "group_perms": ["g=SUB", "h=PUB"] }),
                 "Group:g-Sub Group:h-Sub",
             ),
-            ("*", json!({ "admin": true }), "Topic:*+PubSub Group:*+Sub"),
-            ("*", json!({ "admin": true, "group_perms": ["g=PUB|SUB"] }), "Group:g+Sub"),
+            ("*", json!({ "topic_perms": ["a=PUB"] }), "Topic:a+Pub"),
+            ("*", json!({ "admin": true }), "Topic:*+GetPubSub Group:*+GetSub"),
+            ("*", json!({ "admin": true, "group_perms": ["g=PUB|SUB"] }), "Group:g+GetSub"),
             ("*", json!({ "white_remote_address": "10.0.*.*" }), "whiteRemoteAddress?"),
         ] {
             assert_eq!(translated(pattern, account.clone()), expected, "{account}");

@@ -11,7 +11,7 @@ use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::Endpoint;
 use causeway_replication::request_error::RequestError;
-use causeway_rocketmq::{Client, Error, Queue, TopicSettings};
+use causeway_rocketmq::{Client, Error, OpenTransactions, Queue, TopicSettings};
 use causeway_runtime::connections::ClientPool;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -145,7 +145,14 @@ async fn without_topic(
 
 /// Number of undecided half messages for these topics; none if a broker does not tell all of them.
 pub async fn open_transactions(client: &Client, masters: &[Arc<str>], topics: &BTreeSet<String>) -> Option<u64> {
-    let answers = join_all(masters.iter().map(|master| client.open_transactions(master))).await;
+    sum_transactions(join_all(masters.iter().map(|master| client.open_transactions(master))).await, topics)
+}
+
+/// Adds up the answers of brokers for these topics; none if one is incomplete.
+pub(crate) fn sum_transactions(
+    answers: Vec<Result<Option<OpenTransactions>, Error>>,
+    topics: &BTreeSet<String>,
+) -> Option<u64> {
     let counts = answers.into_iter().map(|answer| {
         let open = answer.ok()?.filter(|open| !open.is_cut_off)?;
         Some(topics.iter().filter_map(|topic| open.by_topic.get(topic)).sum::<u64>())

@@ -12,9 +12,10 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::uncopied::any_of;
 use super::{Answer, HOLD, Refusal, Request, Router};
 use crate::body::{Body, Part, Queues};
-use crate::client::{Client, Peer, Told};
+use crate::client::{Assignment, Client, Peer, Told};
 use crate::instances::Instances;
 use crate::placement::{Phase, phase};
 use crate::relocation::{Position, Relocation, Stage, WAIT};
@@ -22,7 +23,7 @@ use crate::relocation::{Position, Relocation, Stage, WAIT};
 /// Timeout for a route of the standby, which may have fallen silent since the last probe.
 pub(super) const STANDBY_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// Time for which a broadcasting consumer waits for its instance, for example during a restart.
+/// Time for which a consumer with its own offsets waits for its instance, for example during a restart.
 pub(crate) const BROADCAST_PATIENCE: Duration = Duration::from_secs(120);
 
 /// Time in which the commits of a consumer reach its brokers, and its heartbeat ends.
@@ -48,29 +49,19 @@ impl<I: Instances> Router<I> {
         client: &Client,
         peer: &mut impl Peer,
         told: &mut Told,
-        Request { link, topic, .. }: Request<'_>,
+        request @ Request { link, topic, .. }: Request<'_>,
     ) -> bool {
         let is_pausing = phase(link) == Phase::Pausing;
         let left = if is_pausing { &link.primary } else { link.standby() };
         let can_stay = is_pausing || gets_all_copies(link, topic);
         told.relocation.take_if(|moving| is_pausing || !can_stay || moving.from != *left);
-        let is_decided = told.broadcasts || told.relocation.is_some() || is_pausing && told.is_paused;
+        let is_decided = told.keeps_offsets || told.relocation.is_some() || is_pausing && told.is_paused;
         if !client.is_java() || !can_stay || is_decided || told.reads.as_ref().is_some_and(|reads| reads != left) {
             return true;
         }
-        let survey = self.instances.survey(left);
-        if !survey.borrow().is_complete {
-            return false;
-        }
-        let is_reader = |(group, topics): (&String, &BTreeSet<String>)| {
-            (topics.contains(topic) && !client.groups.contains(group)).then(|| group.clone())
-        };
-        let groups = survey.borrow().broadcasts.iter().filter_map(is_reader).collect();
-        let Some(held) = held(peer, &groups, topic).await else { return false };
-        // Offsets of both instances are left from a failover, and do not show where it reads.
-        let is_there = |queue| self.real(link, left, queue).is_some();
-        if !held.is_empty() && (told.reads.is_some() || held.values().flatten().all(is_there)) {
-            (told.broadcasts, told.reads) = (true, Some(left.clone()));
+        let Some(keeps_offsets) = self.keeps_offsets_at(left, client, peer, told, request).await else { return false };
+        if keeps_offsets {
+            (told.keeps_offsets, told.reads) = (true, Some(left.clone()));
             return true;
         }
         // A fence would refuse the sends of a client that also produces.
@@ -85,6 +76,39 @@ impl<I: Instances> Router<I> {
             told.relocation = consumes.then_some(Relocation { stage: Stage::Waiting, began, link, from, queues });
         }
         true
+    }
+
+    /// True if a client broadcasts or assigns queues at the instance that producers have left; `None` if unknown.
+    async fn keeps_offsets_at(
+        &self,
+        left: &Name,
+        client: &Client,
+        peer: &mut impl Peer,
+        told: &Told,
+        Request { link, topic, .. }: Request<'_>,
+    ) -> Option<bool> {
+        let survey = self.instances.survey(left);
+        if !survey.borrow().is_complete {
+            return None;
+        }
+        let is_reader = |(group, topics): (&String, &BTreeSet<String>)| {
+            (topics.contains(topic) && !client.groups.contains(group)).then(|| group.clone())
+        };
+        let groups = survey.borrow().broadcasts.iter().filter_map(is_reader).collect();
+        let held = held(peer, &groups, topic).await?;
+        // Offsets of both instances are left from a failover, and do not show where it reads.
+        let is_there = |queue: &QueueId| self.real(link, left, queue).is_some();
+        let broadcasts = !held.is_empty() && (told.reads.is_some() || held.values().flatten().all(is_there));
+        let assigning = survey.borrow().assigning.clone();
+        let assigned = assigned(peer, &assigning, topic).await?;
+        let assigns_there = |(group, queues): (&String, &BTreeSet<QueueId>)| {
+            let home = link.homes.get(&GroupTopic { group: group.clone(), topic: topic.to_owned() });
+            // It is starting, or only discovers queues. Its saved offsets are those of the instance that it has read.
+            let has_read_there =
+                told.reads.is_some() || home.map_or(phase(link) == Phase::Pausing, |home| home == left);
+            if queues.is_empty() { has_read_there && client.groups.is_empty() } else { queues.iter().all(is_there) }
+        };
+        Some(broadcasts || assigned.iter().any(assigns_there))
     }
 
     async fn held_at_standby(
@@ -139,17 +163,17 @@ impl<I: Instances> Router<I> {
         moving.stage = Stage::Dropping(Instant::now());
         told.is_paused = true;
         told.hand_over(&link.primary);
-        Some(Body { parts: Vec::new(), has_brokers: false })
+        Some(Body { has_brokers: false, ..Body::of(Vec::new()) })
     }
 
-    /// True if a broadcasting consumer goes on at the standby. Its offsets are its own, and hold only there.
-    pub(super) fn keeps_broadcast(
+    /// True if a consumer goes on at the standby, because its offsets are its own and hold only there.
+    pub(super) fn stays_at_standby(
         client: &Client,
         told: &mut Told,
         Request { link, topic, .. }: Request<'_>,
         is_away: bool,
     ) -> Result<bool, Answer> {
-        if !told.broadcasts || told.reads.as_ref() != Some(link.standby()) {
+        if !told.keeps_offsets || told.reads.as_ref() != Some(link.standby()) {
             return Ok(false);
         }
         told.away_since = is_away.then(|| told.away_since.unwrap_or_else(Instant::now));
@@ -160,29 +184,41 @@ impl<I: Instances> Router<I> {
             Some(_) => {}
         }
         told.away_since = None;
-        tracing::warn!(client = %client.address, topic, "a broadcasting consumer moves: it skips or repeats messages");
+        tracing::warn!(
+            client = %client.address, topic, "a consumer with its own offsets moves: it skips or repeats messages"
+        );
         Ok(false)
     }
 
     /// The route of a group's retries: at each primary, and for reading at the instances that it has left.
     pub(super) async fn retries(&self, client: &mut Client, links: &[&Link], topic: &str) -> Result<Body, Answer> {
-        let primaries: BTreeSet<&Name> = links.iter().map(|link| &link.primary).collect();
         // After a failover, the new primary may have delivered the same retries.
-        let left = links.iter().filter(|link| link.copies_both_ways() && !link.undecided);
+        let ((found, left), ()) = tokio::join!(
+            self.at_primaries_and_standbys(links, |link| !link.undecided, topic),
+            self.finish_moves(client)
+        );
+        let mut parts = any_of(found)?;
+        parts.extend(left.into_iter().map(|old| Part { queues: Queues::Readable, ..old }));
+        let mut moves = client.topics.values().filter_map(|told| told.relocation.as_ref());
+        Ok(Body { has_brokers: !moves.any(Relocation::is_imminent), ..Body::of(parts) })
+    }
+
+    /// The routes at the primaries of links, and at the answering masters of the instances that some of them have left.
+    pub(super) async fn at_primaries_and_standbys(
+        &self,
+        links: &[&Link],
+        wants_standby: impl Fn(&Link) -> bool,
+        topic: &str,
+    ) -> (Vec<Result<Part, Answer>>, Vec<Part>) {
+        let primaries: BTreeSet<&Name> = links.iter().map(|link| &link.primary).collect();
+        let left = links.iter().filter(|link| link.copies_both_ways() && wants_standby(link));
         let mut left: BTreeMap<&Name, &Link> = left.map(|link| (link.standby(), *link)).collect();
         left.retain(|instance, _| !primaries.contains(instance));
-        let (found, left, ()) = tokio::join!(
+        let (found, left) = tokio::join!(
             join_all(primaries.iter().map(|instance| self.part(instance, topic))),
             join_all(left.values().map(|link| self.at_standby(link, topic))),
-            self.finish_moves(client),
         );
-        let mut parts: Vec<Part> = found.iter().flatten().cloned().collect();
-        if let Some(answer) = found.into_iter().find_map(Result::err).filter(|_| parts.is_empty()) {
-            return Err(answer);
-        }
-        parts.extend(left.iter().flatten().map(|old| Part { queues: Queues::Readable, ..self.answering(old) }));
-        let mut moves = client.topics.values().filter_map(|told| told.relocation.as_ref());
-        Ok(Body { parts, has_brokers: !moves.any(Relocation::is_imminent) })
+        (found, left.iter().flatten().map(|old| self.answering(old)).collect())
     }
 
     /// Translates the offsets of the queues that a client has just dropped.
@@ -238,6 +274,20 @@ async fn held(peer: &mut impl Peer, groups: &BTreeSet<String>, topic: &str) -> O
             held.extend((!queues.is_empty()).then(|| (group.clone(), queues)));
         }
         Some(held)
+    };
+    timeout(QUESTION_TIMEOUT, questions).await.ok()?
+}
+
+/// The same for those groups of a client that assign their queues.
+async fn assigned(peer: &mut impl Peer, groups: &BTreeSet<String>, topic: &str) -> Option<QueuesByGroup> {
+    let questions = async {
+        let mut assigned = QueuesByGroup::new();
+        for group in groups {
+            if let Assignment::Queues(queues) = peer.assignment(group, topic).await? {
+                assigned.insert(group.clone(), queues);
+            }
+        }
+        Some(assigned)
     };
     timeout(QUESTION_TIMEOUT, questions).await.ok()?
 }

@@ -87,6 +87,27 @@ fn a_broadcasting_consumer_stays_where_its_offsets_hold() {
 }
 
 #[test]
+fn a_consumer_that_assigns_queues_gets_those_of_its_offsets_or_none() {
+    run(async |world| {
+        world.survey.borrow_mut().assigning.insert("flink".to_owned());
+        let of = |group, broker| Application { held: Some([(group, broker)].into()), ..world.connect("JAVA") };
+        let mut discovers = of("flink", "");
+        assert_eq!(discovers.route(TOPIC).await, "a 6");
+        world.step(OperationStep::Draining, 60);
+        assert_eq!([discovers.route(TOPIC).await, of("flink", "").route(TOPIC).await], ["a 4"; 2]);
+        assert_eq!(of("unknown", "").route(TOPIC).await, "a 0", "it would assign a placeholder");
+        world.switch_and_copy_back();
+        assert_eq!([discovers.route(TOPIC).await, of("flink", "a").route(TOPIC).await], ["hohhot.a 2, a 4"; 2]);
+        assert_eq!(of("flink", "hohhot.a").route(TOPIC).await, "hohhot.a 6, a 0");
+        for (home, route) in [("qingdao", "hohhot.a 2, a 4"), ("hohhot", "hohhot.a 6, a 0")] {
+            let place = GroupTopic { group: "flink".to_owned(), topic: TOPIC.to_owned() };
+            world.change(|link| _ = link.homes.insert(place, name(home)));
+            assert_eq!(of("flink", "").route(TOPIC).await, route, "it restarts");
+        }
+    });
+}
+
+#[test]
 fn a_consumer_moves_after_the_producers_and_starts_with_translated_offsets() {
     run(async |world| {
         let mut client = world.consumer("billing");

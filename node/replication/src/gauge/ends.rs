@@ -25,6 +25,7 @@ impl PartitionGauge {
     /// Records that a partition without a run had nothing to copy before `end`, as of `asked_at`. Its lag is known
     /// until the next look is overdue.
     pub fn set_dormant(&self, end: i64, asked_at: Timestamp, next_look: Duration) {
+        self.dormant.store(true, Ordering::Relaxed);
         self.set_source(end, end);
         self.set_durable(end, None);
         self.trusts_poll.store(false, Ordering::Relaxed);

@@ -11,7 +11,6 @@
 //! | it cannot be copied | redelivered to its group, until the proxy makes it a dead letter of the group |
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -114,7 +113,7 @@ impl Receiving {
     }
 
     /// Receives and acknowledges messages. Never completes; drop it when the run has ended.
-    pub async fn run(&self) -> Infallible {
+    pub async fn run(&self) -> ! {
         join(self.receive(), self.settle()).await.0
     }
 
@@ -124,7 +123,7 @@ impl Receiving {
         self.consumer.close().await;
     }
 
-    async fn receive(&self) -> Infallible {
+    async fn receive(&self) -> ! {
         let (mut answers, mut has_strays) = (0_u64, false);
         loop {
             self.queue.wait_for_room().await;
@@ -211,7 +210,7 @@ impl Receiving {
         !strays.is_empty()
     }
 
-    async fn settle(&self) -> Infallible {
+    async fn settle(&self) -> ! {
         loop {
             sleep(TICK).await;
             self.acknowledge().await;

@@ -4,7 +4,6 @@
 //! overlap although the loop is sequential. A pending fetch is kept when polling stops, so nothing is read twice. No
 //! record after a gap is staged: a reading error is reported only after all records before it were taken.
 
-use std::convert::Infallible;
 use std::future::{Future, pending, ready};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -51,7 +50,7 @@ pub(crate) struct PendingFetch(Option<Fetching>);
 
 impl PendingFetch {
     /// Completes the fetch, and keeps its result for the reader.
-    pub(crate) async fn complete(&mut self) -> Infallible {
+    pub(crate) async fn complete(&mut self) -> ! {
         if let Some(fetching) = &mut self.0 {
             *fetching = Box::pin(ready(fetching.as_mut().await));
         }
@@ -153,12 +152,12 @@ impl<S: Source> Reader<S> {
     }
 
     /// Reads ahead while there is room. Never completes; drop it when the send is answered.
-    pub(crate) async fn read_ahead(&mut self, staged: &mut Batcher) -> Infallible {
+    pub(crate) async fn read_ahead(&mut self, staged: &mut Batcher) -> ! {
         loop {
             let enough = if self.slow_sends < FAR { WORTH_SENDING } else { usize::MAX };
             let rests = staged.staged_bytes() >= enough || !self.has_room();
             if self.ended.is_some() || (self.fetching.is_none() && rests) {
-                return pending().await;
+                pending::<!>().await;
             }
             self.step(staged).await;
         }

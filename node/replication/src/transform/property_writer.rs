@@ -8,7 +8,7 @@
 //! the trace context and then the topic name are omitted (the stream also identifies the topic). If they are still too
 //! long, the record is reported as bad. Nothing else is ever omitted.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::ids::InstanceIdentity;
 use causeway_core::provenance::{
@@ -22,7 +22,7 @@ use crate::message_types::{LIGHT_QUEUES, LITE_TOPIC, PRIORITY, names_light_queue
 use crate::traces::{PARENT_PROPERTY, SYSTEM_PROPERTY};
 use crate::transform::filter::Past;
 
-/// Reserved for properties that a broker adds: region, trace switch, cluster name, and an id for a single message.
+/// Reserved for properties of the broker: region, trace switch, cluster name, and an id for a single message.
 const BROKER_ADDS: usize = 320;
 
 /// Maximum length of the properties, in bytes. A record can hold 32,767.
@@ -68,6 +68,8 @@ pub(crate) struct PropertyWriter {
     fills_light_queues: bool,
     /// True if the next copy is sent alone.
     is_alone: bool,
+    /// Properties of the target's broker, if it does not add them to the messages of a batch.
+    of_broker: Bytes,
 }
 
 impl PropertyWriter {
@@ -86,6 +88,7 @@ impl PropertyWriter {
             stores_delayed: is_delay_topic(topic),
             fills_light_queues: true,
             is_alone: false,
+            of_broker: Bytes::new(),
         }
     }
 
@@ -110,6 +113,11 @@ impl PropertyWriter {
         self.fills_light_queues = fills;
     }
 
+    /// Sets the properties that each message of a batch gets in place of the broker's.
+    pub(crate) fn add_in_batches(&mut self, properties: Bytes) {
+        self.of_broker = properties;
+    }
+
     /// Returns true if [`Self::write`] may be used for a record without checking the resulting length.
     pub(crate) fn is_surely_short(record: &Record) -> bool {
         record.properties.len() <= SURELY_SHORT
@@ -118,6 +126,7 @@ impl PropertyWriter {
     /// Appends the properties of a record's copy.
     pub(crate) fn write(&mut self, record: &Record, past: &Past<'_>, out: &mut BytesMut) {
         self.write_with(record, past, false, out);
+        out.extend_from_slice(&self.of_broker);
     }
 
     /// Returns the properties of a record's copy, shortened if necessary.
@@ -133,6 +142,9 @@ impl PropertyWriter {
             self.trace = trace;
             self.write_with(record, past, without_topic, &mut out);
             if out.len() <= PROPERTIES_LIMIT {
+                if !self.is_alone {
+                    out.extend_from_slice(&self.of_broker);
+                }
                 return Ok(out);
             }
         }
@@ -162,7 +174,8 @@ impl PropertyWriter {
     pub(crate) fn expected_length(&self, record: &Record) -> usize {
         let body = self.source_body.as_ref().map_or(0, |body| body.len() + SOURCE_BODY_PROPERTY.len() + 2);
         let trace = if self.trace.is_some() { TRACE_BYTES } else { 0 };
-        record.properties.len().saturating_add(self.provenance.len()).saturating_add(PROPERTY.len() + 2 + body + trace)
+        let own = PROPERTY.len() + 2 + body + trace + self.of_broker.len();
+        record.properties.len().saturating_add(self.provenance.len()).saturating_add(own)
     }
 
     fn write_with(&mut self, record: &Record, past: &Past<'_>, without_topic: bool, out: &mut BytesMut) {
@@ -262,7 +275,6 @@ fn add(name: &str, value: &[u8], out: &mut BytesMut) {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, StreamId};
     use causeway_core::provenance::{Provenance, StreamKey};
 
@@ -405,6 +417,20 @@ mod tests {
         }
         assert!(full > 0 && refused > 0);
         assert_eq!(shortened, "orders".len());
+    }
+
+    #[test]
+    fn a_copy_in_a_batch_gets_the_properties_of_the_target_also_at_the_limit() {
+        let (mut writer, mut out) = (writer(), BytesMut::new());
+        writer.add_in_batches(Bytes::from_static(b"CLUSTER\x01target\x02"));
+        let short = record(b"CLUSTER\x01source\x02".to_vec());
+        writer.write(&short, &Past::Unmarked, &mut out);
+        assert_eq!(properties::get(&out, "CLUSTER"), Some(&b"target"[..]));
+        assert_eq!(properties::get(&writer.checked_alone(&short, &Past::Unmarked).unwrap(), "CLUSTER"), None);
+        let room = PROPERTIES_LIMIT - written(&short, &Past::Unmarked).len();
+        let longest = record([b"k\x01".to_vec(), vec![b'v'; room - 3], vec![2]].concat());
+        let copy = writer.checked(&longest, &Past::Unmarked).unwrap();
+        assert_eq!(&copy[PROPERTIES_LIMIT..], b"CLUSTER\x01target\x02");
     }
 
     #[test]

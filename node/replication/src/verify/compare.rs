@@ -125,7 +125,7 @@ pub async fn verify<S: Queue, T: Queue>(
             Some(found) => found.absorb(step.findings),
             None => found = Some(step.findings),
         }
-        at = Some(step.next).filter(|_| !step.is_last);
+        at = (!step.is_last).then_some(step.next);
     }
     let mut found = found.unwrap_or(Findings { from: end, to: end, ..Findings::default() });
     found.settle(found.from, &[]);

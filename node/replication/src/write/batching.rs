@@ -177,6 +177,11 @@ impl Batcher {
         self.writer.fill_light_queues(fills);
     }
 
+    /// Sets the properties that each message of a batch gets in place of the broker's.
+    pub(crate) fn add_in_batches(&mut self, properties: Bytes) {
+        self.writer.add_in_batches(properties);
+    }
+
     /// Makes records that cannot be copied dead letters from now on.
     pub(crate) fn write_letters(&mut self) {
         self.writes_letters = true;

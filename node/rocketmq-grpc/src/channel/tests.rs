@@ -1,4 +1,3 @@
-use std::convert::Infallible;
 use std::sync::atomic::AtomicUsize;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -44,7 +43,7 @@ async fn serve(server: Server) -> (Arc<str>, Arc<Notify>) {
                 let asked = request.into_body().collect().await.unwrap().to_bytes();
                 seen.notify_one();
                 match server {
-                    Server::Answers => return Ok::<_, Infallible>(response(fine())),
+                    Server::Answers => return Ok::<_, !>(response(fine())),
                     Server::Echoes => return Ok(response(asked)),
                     Server::Closes => close.notify_one(),
                     Server::SaysNothing => {}
@@ -73,7 +72,7 @@ fn fine() -> Bytes {
 }
 
 /// A response with the gRPC status in the trailers.
-fn response(bytes: Bytes) -> Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>> {
+fn response(bytes: Bytes) -> Response<impl hyper::body::Body<Data = Bytes, Error = !>> {
     let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
     let frames = [Ok(Frame::data(bytes)), Ok(Frame::trailers(trailers))];
     let body = StreamBody::new(futures::stream::iter(frames));

@@ -19,6 +19,7 @@ use crate::wire::record::Record;
 
 const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const DECISION_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
+const DISCARDED_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 const CHECKER_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
 /// Time for reading, unless the caller has more.
@@ -62,6 +63,28 @@ impl Client {
         if_supported(self.administration().count_transactions(broker, time).await)
     }
 
+    /// Transactions that a broker has given up since a time, in ms since 1970, because no producer answered its checks.
+    /// `None` if it does not permit reading them.
+    ///
+    /// # Errors
+    /// [`Error`] if the broker does not respond.
+    pub async fn discarded_transactions(&self, broker: &str, since: i64) -> Result<Option<OpenTransactions>, Error> {
+        if self.is_hosted() {
+            return Ok(None);
+        }
+        let (client, queue) =
+            (self.administration(), Queue { topic: DISCARDED_TOPIC.into(), broker: broker.into(), id: 0 });
+        let count = async {
+            let (mut tally, (first, end)) = (Tally::default(), client.bounds_by_name(&queue).await?);
+            if end > first.max(0) {
+                let from = client.offset_at(&queue, since.saturating_add(client.clock_ahead(broker).await?)).await?;
+                client.read_into(&mut tally, &queue, from..end, Instant::now() + USUAL_TIME).await?;
+            }
+            Ok(tally.open)
+        };
+        if_supported(count.await)
+    }
+
     async fn count_transactions(&self, broker: &str, time: Duration) -> Result<OpenTransactions, Error> {
         let [halves, decisions] =
             [HALF_TOPIC, DECISION_TOPIC].map(|topic| Queue { topic: topic.into(), broker: broker.into(), id: 0 });
@@ -96,7 +119,7 @@ impl Client {
         mut unread: Range<i64>,
         until: Instant,
     ) -> Result<(), Error> {
-        let is_half = &*queue.topic == HALF_TOPIC;
+        let is_half = &*queue.topic != DECISION_TOPIC;
         while Instant::now() < until && tally.counted.len() < MAXIMUM_DECISIONS {
             let Some(offset) = unread.clone().find(|offset| !is_half || !tally.decided.contains(offset)) else {
                 return Ok(());

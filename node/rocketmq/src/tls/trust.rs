@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -45,7 +45,7 @@ impl Verifier {
     }
 
     pub(super) fn accepting_any() -> Self {
-        Self { trusted: None, algorithms: ring::default_provider().signature_verification_algorithms }
+        Self { trusted: None, algorithms: causeway_host::crypto_provider().signature_verification_algorithms }
     }
 }
 
@@ -121,7 +121,7 @@ pub fn client_identity(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<Arc<SingleCertAndKey>, Error> {
-    let key = ring::default_provider().key_provider.load_private_key(key)?;
+    let key = causeway_host::crypto_provider().key_provider.load_private_key(key)?;
     let own = parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?.public_key().raw.to_vec();
     if key.public_key().is_some_and(|public| *public != *own) {
         return Err(InconsistentKeys::KeyMismatch.into());

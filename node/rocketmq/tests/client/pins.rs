@@ -8,7 +8,6 @@ use causeway_rocketmq::tls::client_identity;
 use causeway_rocketmq::{Error, TlsSettings, Trust};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SigningKey as _, date_time_ymd};
 use rustls::ServerConfig;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use x509_parser::asn1_rs::{Any, FromDer as _};
@@ -73,9 +72,9 @@ async fn expect(trusted: &Party, shown: &Party, signer: &Party, refusal: Option<
     let pem = STANDARD.encode(&trusted.certificate);
     std::fs::write(&file, format!("-----BEGIN CERTIFICATE-----\n{pem}\n-----END CERTIFICATE-----\n")).unwrap();
     for version in rustls::ALL_VERSIONS {
-        let key = ring::sign::any_supported_type(&signer.key()).unwrap();
+        let key = rustls::crypto::ring::sign::any_supported_type(&signer.key()).unwrap();
         let identity = SingleCertAndKey::from(CertifiedKey::new(vec![shown.certificate.clone()], key));
-        let server = ServerConfig::builder_with_provider(ring::default_provider().into());
+        let server = ServerConfig::builder_with_provider(causeway_host::crypto_provider());
         let server = server.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
         let stub = stub(Some(server.with_cert_resolver(Arc::new(identity)).into())).await;
         let trust = Trust::AuthorityFile(file.path().to_owned());

@@ -5,7 +5,7 @@ use std::fmt;
 use super::{Step, write_quoted};
 
 /// Text of a path, such as `data.userProperties["trace.id"][0]`.
-pub(crate) struct PathText<'p>(pub(crate) &'p [Step]);
+pub struct PathText<'p>(pub &'p [Step]);
 
 impl fmt::Display for PathText<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

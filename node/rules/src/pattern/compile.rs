@@ -135,8 +135,7 @@ impl Compiler {
             return self.checked(Err(Problem::Comparisons));
         }
         let mut comparisons = Vec::with_capacity(2);
-        for (index, pair) in (0_usize..).step_by(2).zip(parts.chunks_exact(2)) {
-            let [operator, number] = pair else { continue };
+        for (index, [operator, number]) in (0_usize..).step_by(2).zip(parts.as_chunks().0) {
             let operator = match operator {
                 Json::Text(text) => Operator::parse(text).ok_or(Problem::Comparison),
                 _ => Err(Problem::Comparison),

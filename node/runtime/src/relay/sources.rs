@@ -69,6 +69,7 @@ impl Origins for Registered {
     async fn look(&self, asked: &DormantQueues) -> Option<Vec<Look>> {
         let is_wanted = || self.view.borrow().connection_version(&asked.instance) == Some(asked.version);
         is_wanted().then_some(())?;
-        Some(self.instances.look_directly(asked).await).filter(|_| is_wanted())
+        let found = self.instances.look_directly(asked).await;
+        is_wanted().then_some(found)
     }
 }

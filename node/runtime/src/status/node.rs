@@ -65,6 +65,9 @@ pub struct Follower {
     pub groups: BTreeSet<String>,
     /// True if it stays at the source, because no link syncs one of its groups.
     pub stays: bool,
+    /// True if it has got no route lately. Brokers may not know it, or it has turned to another node.
+    #[serde(default)]
+    pub is_idle: bool,
 }
 
 /// Whether an instance answers a node.

@@ -5,6 +5,8 @@
 
 use causeway_core::checkpoint::{Checkpoint, EXPIRED};
 use causeway_core::ids::Incarnation;
+use causeway_core::link::Link;
+use causeway_core::operation::{OperationKind, OperationStep};
 use causeway_core::partition::{Partition, PartitionId};
 use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
@@ -23,6 +25,19 @@ pub(super) fn reads_standby(view: &State, stream: &Stream) -> bool {
         && stream.spec.networks.source.is_none()
         && stream.lanes.is_empty()
         && !stream.keeps_delayed()
+}
+
+/// True while a failover opens the topics of the new primary.
+pub(super) fn is_failing_over(link: &Link) -> bool {
+    let step = link.operation.as_ref().map(|operation| (operation.kind, operation.step));
+    step == Some((OperationKind::Failover, OperationStep::Opening))
+}
+
+/// True if a run would write to the instance that a failover is leaving. In a large cluster, the failures of such runs
+/// would take the time that the failover needs.
+pub(super) fn waits_for_failover(view: &State, stream: &Stream) -> bool {
+    view.link_of_stream(stream)
+        .is_some_and(|link| is_failing_over(link) && stream.spec.target.instance == *link.standby())
 }
 
 /// A partition that may be dormant.
@@ -98,10 +113,37 @@ impl<'a> Candidate<'a> {
 
 #[cfg(test)]
 mod tests {
+    use causeway_core::ids::Timestamp;
+    use causeway_core::operation::Operation;
     use causeway_test_support::replica::checkpoint;
-    use causeway_test_support::two_streams::{orders, partition};
+    use causeway_test_support::two_streams::{name, orders, partition, with_a_link};
 
     use super::*;
+
+    #[test]
+    fn runs_to_a_lost_instance_wait_only_while_a_failover_opens_the_other() {
+        let waits = |kind, step, primary: &str| {
+            let (mut view, to, at) = (with_a_link(), name(primary), Timestamp(1));
+            let link = view.links.get_mut(&name("dr")).unwrap();
+            link.primary = to.clone();
+            link.operation = Some(Operation {
+                kind,
+                to,
+                step,
+                began: at,
+                since: at,
+                route_seconds: 0,
+                lost_seconds: None,
+                waits_for: None,
+            });
+            let dr = name("dr");
+            waits_for_failover(&view, view.streams_of_link(&dr).next().unwrap())
+        };
+        assert!(waits(OperationKind::Failover, OperationStep::Opening, "qingdao"));
+        assert!(!waits(OperationKind::Failover, OperationStep::Opening, "hohhot"));
+        assert!(!waits(OperationKind::Failover, OperationStep::Closing, "qingdao"));
+        assert!(!waits(OperationKind::Switchover, OperationStep::Opening, "qingdao"));
+    }
 
     #[test]
     fn a_checkpoint_passes_only_copies_that_follow_its_own_record() {

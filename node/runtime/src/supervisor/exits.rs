@@ -5,7 +5,7 @@
 //! | stopped on request | - | - | when it should run again |
 //! | stopped without a request | - | starting | after a back-off |
 //! | lease lost | - | blocked, with the reason | with the next lease, without a back-off, if the node still owns it |
-//! | source or target lost | - | blocked, with the reason | after a back-off, without limit |
+//! | source or target lost | - | blocked, with the reason | after a back-off, or when the broker answers |
 //! | target lost copies | rewind | starting | after a back-off, at the new epoch |
 //! | bad record or panic, 1st to 4th time at one offset | - | blocked, with the reason | after a back-off |
 //! | bad record, 5th time at one offset | fault "repeated" | faulted | when resolved |

@@ -169,7 +169,6 @@ pub struct Launch {
 ///
 /// Boxed here, because a future is compiled in the crate that polls it, and the program's own crate is optimised for
 /// size.
-#[must_use]
 pub fn launch(launch: Launch) -> LocalBoxFuture<'static, PartitionExit> {
     // A box of its own, which is freed when copying begins.
     let connected = Box::pin(connect(launch));

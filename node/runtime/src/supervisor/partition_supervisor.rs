@@ -14,6 +14,7 @@
 
 mod dormant;
 mod hand_over;
+mod outages;
 mod pacing;
 mod readers;
 mod restart;
@@ -142,6 +143,7 @@ pub struct PartitionSupervisor<P> {
     due: BTreeSet<PartitionId>,
     readers: readers::Runs,
     dormancy: dormant::Dormancy,
+    outages: outages::Outages,
     locks: TargetLocks,
     paces: StreamThrottles,
     next_arbiter: usize,
@@ -167,6 +169,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
             due: BTreeSet::new(),
             readers: BTreeMap::new(),
             dormancy: dormant::Dormancy::default(),
+            outages: outages::Outages::default(),
             locks: TargetLocks::default(),
             paces: StreamThrottles::default(),
             next_arbiter: 0,
@@ -352,8 +355,9 @@ impl<P: Proposer> PartitionSupervisor<P> {
         let ended = if let PartitionExit::Fault(fault) = &exit { fault.cause() } else { format!("{exit:?}") };
         tracing::info!(%stream, partition = %id, epoch = %run.versions.epoch, exit = %ended, "partition ended");
         self.deps.forget_refused(id, &exit);
+        let longest = self.outages.note(&self.seen, id, &exit);
         let RestartDecision { propose, shown, rest } = judge(exit, &place, &mut memory.streak);
-        let pause = rest.then(|| memory.back_off.next(spread(self.deps.me, id)));
+        let pause = rest.then(|| memory.back_off.next(spread(self.deps.me, id)).min(longest));
         if let Some(pause) = pause {
             // A rewind begins the next epoch, and the back-off has to hold for that epoch too.
             let rewinds = matches!(propose, Some(Command::Rewind { .. }));
@@ -467,6 +471,7 @@ impl<P: Proposer> Actor for PartitionSupervisor<P> {
     fn started(&mut self, context: &mut Self::Context) {
         context.add_stream(view_changes(self.deps.proposer.watch(), PAUSE));
         context.run_interval(dormant::TICK, Self::tend_dormant);
+        context.run_interval(outages::TICK, Self::end_outages);
     }
 }
 

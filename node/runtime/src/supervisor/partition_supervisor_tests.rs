@@ -12,9 +12,9 @@ use causeway_core::fault::{Fault, Resolution};
 use causeway_core::ids::Epoch;
 use causeway_core::name::Name;
 use causeway_core::run_state::RunState;
-use causeway_replication::PartitionExit;
 use causeway_replication::lease::{Lease, LeaseKeeper};
 use causeway_replication::settings::ReplicateSettings;
+use causeway_replication::{PartitionExit, clock};
 use causeway_test_support::captured::Lines;
 use causeway_test_support::replica::{ME, OTHER, Replica, checkpoint};
 use futures::FutureExt;
@@ -171,10 +171,29 @@ async fn five_panics_at_one_offset_park_the_partition_until_it_is_resolved() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_is_tried_for_ever_with_growing_rests_that_progress_resets() {
+async fn one_partition_probes_a_silent_broker_and_all_start_when_it_answers() {
+    fn silent_for_a_while(launch: Launch, log: Arc<Log>) -> LocalBoxFuture<'static, PartitionExit> {
+        if log.starts.lock().unwrap()[0].0.elapsed() < Duration::from_secs(600) {
+            return async { PartitionExit::SourceUnavailable { code: ErrorCode::TimedOut, why: "no answer".into() } }
+                .boxed_local();
+        }
+        launch.gauge.set_condition(RunState::Running, None, None, clock::now());
+        until_stopped(launch, log)
+    }
+    on_virtual_time(async {
+        let rig = Rig::start(Replica::with_partitions(50), silent_for_a_while);
+        sleep(Duration::from_secs(599)).await;
+        assert!((800..1_200).contains(&rig.log.starts()), "{} starts", rig.log.starts());
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(rig.log.running.load(Ordering::SeqCst), 50);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_tried_for_ever_with_growing_rests_that_progress_resets() {
     fn lost(_: Launch, _: Arc<Log>) -> LocalBoxFuture<'static, PartitionExit> {
-        async { PartitionExit::TargetUnavailable { code: ErrorCode::Unreachable, why: "no route".into() } }
-            .boxed_local()
+        async { PartitionExit::TargetUnavailable { code: ErrorCode::Busy, why: "it is busy".into() } }.boxed_local()
     }
     on_virtual_time(async {
         let rig = Rig::start(Replica::with_partitions(1), lost);

@@ -130,6 +130,10 @@ pub const DEADLINES: Restarted =
 pub const LINK_CHORES: Restarted =
     Restarted { name: "link_chores", effect: "deleted topics and retired brokers may block their links" };
 
+/// Checks after a move that applications have arrived.
+pub const ROLL_CALLS: Restarted =
+    Restarted { name: "roll_calls", effect: "applications that a move leaves behind may not be named" };
+
 /// Drives switchovers and failovers.
 pub const SWITCHOVER_DRIVER: Restarted =
     Restarted { name: "switchover_driver", effect: "switchovers and failovers that this node drives stand still" };

@@ -141,6 +141,8 @@ metrics! {
         "Messages that this node passed because they expired before they were copied, and no group needed them.";
     LINK_UNDECIDED = Gauge "causeway_link_undecided", "1", &["link"],
         "1 while messages that a failover left behind wait for a decision, otherwise 0.";
+    LINK_ROLL_CALL = Gauge "causeway_link_roll_call_applications", "applications", &["link", "kind", "state"],
+        "Topics (producers) and groups (consumers) by their state in the roll call, for a day after a move.";
     RAFT_TERM = Gauge "causeway_raft_term", "term", &[],
         "The current term of the Raft group.";
     RAFT_APPLIED_INDEX = Gauge "causeway_raft_applied_index", "entries", &[],

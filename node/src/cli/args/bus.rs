@@ -227,7 +227,16 @@ pub struct SourceArguments {
     /// RocketMQ: only messages with these tags, as "paid || shipped"
     #[arg(long, value_name = "TAGS")]
     pub tag: Option<String>,
-    /// RocketMQ: json, text or binary; without it the first of these that a body fits
+    /// RocketMQ: only messages whose properties fit this SQL92 condition
+    #[arg(long, value_name = "CONDITION")]
+    pub sql: Option<String>,
+    /// RocketMQ, Kafka: begin at the offsets of this consumer group, where it has some
+    #[arg(long, value_name = "GROUP")]
+    pub group: Option<String>,
+    /// RocketMQ, Kafka: the encoding of bodies, as GBK; UTF-8 without it
+    #[arg(long, value_name = "NAME")]
+    pub charset: Option<String>,
+    /// RocketMQ, Kafka: json, text or binary; without it the first of these that a body fits
     #[arg(long, value_name = "FORMAT", value_parser = parse::word::<BodyFormat>)]
     pub body_format: Option<BodyFormat>,
     /// Webhook: accept only this method; repeatable

@@ -1,7 +1,9 @@
 //! Arguments of `causeway link ...`.
 
+use causeway_api::own_offsets::QueueOffset;
 use causeway_api::rate_limit::RateWindow;
 use causeway_core::link::Pattern;
+use causeway_core::name::Name;
 use causeway_core::queue_part::QueuePart;
 use causeway_core::settings_sync::SettingsSync;
 use clap::{Args, Subcommand};
@@ -170,6 +172,25 @@ pub enum LinkCommand {
     Clients {
         /// The link
         name: String,
+    },
+    /// Show the last moves, and which applications have arrived; exit code 1 where one was left behind
+    Moves {
+        /// The link
+        name: String,
+        /// Wait until the roll call of the latest move is complete
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Translate offsets that a consumer keeps itself to the other instance; exit code 1 where one is not known
+    TranslateOffsets {
+        /// The link
+        name: String,
+        /// The instance that the consumer has read
+        #[arg(long)]
+        from: Name,
+        /// The next offset to consume in each queue, such as orders/broker-a/0=1200
+        #[arg(required = true, value_name = "TOPIC/BROKER/QUEUE=OFFSET", value_parser = crate::cli::link_offsets::parse)]
+        offsets: Vec<QueueOffset>,
     },
     /// Check whether the standby is ready to take over, with RPO and RTO; exit code 1 where it is not
     Readiness {

@@ -116,7 +116,7 @@ pub struct TargetArguments {
     /// Keep no dead letters any more
     #[arg(long, group = "letters")]
     pub no_dead_letters: bool,
-    /// Requests in flight; 1 without it, which keeps the order
+    /// Most requests in flight; 1 without it. With more, the events of each key stay in order
     #[arg(long, value_name = "NUMBER")]
     pub concurrency: Option<u32>,
     /// At most so many events a second; 0 for no limit

@@ -2,7 +2,6 @@
 
 use causeway_api::bus_source::{KafkaSourceSettings, PutSource, RocketmqSourceSettings, ScheduleSettings, greenwich};
 use causeway_api::stream::PlaceSettings;
-use causeway_core::topic::StartPosition;
 use serde_json::json;
 
 use super::Noun;
@@ -42,17 +41,21 @@ pub fn execute(session: &mut Session, command: SourceCommand) -> Result<Exit, Fa
 pub(super) fn changed(before: PutSource, mut typed: SourceArguments) -> Result<PutSource, Failure> {
     let description = typed.description.take().unwrap_or_else(|| before.description.clone());
     let empty = PutSource { name: before.name.clone(), bus: before.bus.clone(), description, ..PutSource::default() };
-    let start = StartPosition::Latest;
     let mut source = match (typed.rocketmq.take(), typed.kafka.take(), typed.schedule.take()) {
         (Some(PlaceSettings { instance, topic }), ..) => {
-            let (tag, start, body_format) =
-                before.rocketmq.map_or(("*".to_owned(), start, None), |old| (old.tag, old.start, old.body_format));
-            PutSource { rocketmq: Some(RocketmqSourceSettings { instance, topic, tag, start, body_format }), ..empty }
+            let settings = match before.rocketmq {
+                Some(old) => RocketmqSourceSettings { instance, topic, ..old },
+                None => RocketmqSourceSettings::new(instance, topic),
+            };
+            PutSource { rocketmq: Some(settings), ..empty }
         }
-        (_, Some(PlaceSettings { instance: connection, topic }), _) => PutSource {
-            kafka: Some(KafkaSourceSettings { connection, topic, start: before.kafka.map_or(start, |old| old.start) }),
-            ..empty
-        },
+        (_, Some(PlaceSettings { instance: connection, topic }), _) => {
+            let settings = match before.kafka {
+                Some(old) => KafkaSourceSettings { connection, topic, ..old },
+                None => KafkaSourceSettings::new(connection, topic),
+            };
+            PutSource { kafka: Some(settings), ..empty }
+        }
         (.., Some(cron)) => {
             let (time_zone, data) = before.schedule.map_or((greenwich(), None), |old| (old.time_zone, old.data));
             PutSource { schedule: Some(ScheduleSettings { cron, time_zone, data }), ..empty }
@@ -60,12 +63,18 @@ pub(super) fn changed(before: PutSource, mut typed: SourceArguments) -> Result<P
         _ if typed.webhook => PutSource { webhook: Some(before.webhook.unwrap_or_default()), ..empty },
         _ => PutSource { description: empty.description, ..before },
     };
-    let mut take_start = |start: &mut StartPosition| *start = typed.start.take().map_or(*start, |typed| typed.position);
-    source.rocketmq.iter_mut().for_each(|rocketmq| take_start(&mut rocketmq.start));
-    source.kafka.iter_mut().for_each(|kafka| take_start(&mut kafka.start));
     if let Some(rocketmq) = &mut source.rocketmq {
         rocketmq.tag = typed.tag.take().unwrap_or_else(|| rocketmq.tag.clone());
-        rocketmq.body_format = typed.body_format.take().or(rocketmq.body_format);
+        rocketmq.sql = typed.sql.take().or(rocketmq.sql.take());
+    }
+    let rocketmq =
+        source.rocketmq.as_mut().map(|it| (&mut it.start, &mut it.body_format, &mut it.charset, &mut it.group));
+    let kafka = source.kafka.as_mut().map(|it| (&mut it.start, &mut it.body_format, &mut it.charset, &mut it.group));
+    if let Some((start, body_format, charset, group)) = rocketmq.or(kafka) {
+        *start = typed.start.take().map_or(*start, |typed| typed.position);
+        *body_format = typed.body_format.take().or(*body_format);
+        *charset = typed.charset.take().or(charset.take());
+        *group = typed.group.take().or(group.take());
     }
     if let Some(webhook) = &mut source.webhook {
         let lists = [
@@ -85,6 +94,9 @@ pub(super) fn changed(before: PutSource, mut typed: SourceArguments) -> Result<P
     let unused = [
         ("--start", typed.start.is_some()),
         ("--tag", typed.tag.is_some()),
+        ("--sql", typed.sql.is_some()),
+        ("--group", typed.group.is_some()),
+        ("--charset", typed.charset.is_some()),
         ("--body-format", typed.body_format.is_some()),
         ("--method", !typed.methods.is_empty()),
         ("--sender", !typed.addresses.is_empty()),

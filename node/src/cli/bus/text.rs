@@ -169,6 +169,7 @@ pub(super) fn show(session: &mut Session, noun: Noun, view: &ObjectView<Value>) 
     if let Some(path) = &view.webhook_path {
         session.screen.line(format!("  address: {}{path}", session.api.address()));
     }
+    view.warnings.iter().for_each(|warning| session.screen.line(format!("  warning: {warning}")));
     if !view.status.is_empty() {
         session.screen.line("");
         show_readers(session, &view.status);

@@ -23,5 +23,18 @@ pub(super) const KEYS: &[Key] = &[
         "The list of name servers: all nodes with this instance, as applications reach them. Without it, the list has \
          only this node.",
     ),
+    optional(
+        "name_server.certificate_file",
+        Form::Path,
+        "\"/etc/causeway/name-server.pem\"",
+        "PEM file of the certificate for clients that speak TLS, with its intermediates. Without it, they get a \
+         self-signed one. A file that is replaced is read again within a minute.",
+    ),
+    optional(
+        "name_server.key_file",
+        Form::Path,
+        "\"/etc/causeway/name-server-key.pem\"",
+        "PEM file of the key of certificate_file, readable by its owner only.",
+    ),
     integer("name_server.maximum_connections", 4_096, 1, 100_000, "Number of clients that are served at a time."),
 ];

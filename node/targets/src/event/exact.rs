@@ -13,7 +13,7 @@ use causeway_rules::json::{Json, Step};
 use causeway_rules::transform::Expression;
 use serde::de::IgnoredAny;
 
-use super::{ENCODING_SUFFIX, Event, KAFKA_TYPE, PADDING_SUFFIX, plain, string};
+use super::{BYTE_ORDER_MARK, ENCODING_SUFFIX, Event, KAFKA_TYPE, PADDING_SUFFIX, plain, string};
 
 /// Names and values, in order. A name may repeat.
 pub type Headers = Vec<(String, Option<Bytes>)>;
@@ -82,7 +82,9 @@ impl Event {
             let text = plain(self.raw(path).filter(|raw| *raw != "null")?);
             let padding =
                 self.beside(path, PADDING_SUFFIX).and_then(|raw| serde_json::from_str::<[String; 2]>(raw).ok());
-            let [before, after] = padding.filter(|both| both.concat().trim().is_empty()).unwrap_or_default();
+            let [before, after] = padding
+                .filter(|both| both.concat().trim_start_matches(BYTE_ORDER_MARK).trim().is_empty())
+                .unwrap_or_default();
             Some([&before, &*text, &after].concat().into())
         }))
     }
@@ -148,26 +150,13 @@ impl Event {
         let marked = Marked { event: self, found: RefCell::default() };
         let text = expression.map(|expression| marked.render(expression)).transpose()?;
         let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
-        let (json, wrong) = (Json::parse(&text).unwrap_or(Json::Null), || "headers is no JSON object".to_owned());
-        let listed = |header: &Json| {
-            let value = header.get("value").filter(|value| **value != Json::Null).map(|value| {
-                if header.get("valueEncoding").is_some() {
-                    decode(&marked.in_base64(&value.to_text()))
-                } else {
-                    Ok(marked.restore(value))
-                }
-            });
-            Ok((marked.in_base64(&header.get("key").ok_or_else(wrong)?.to_text()), value.transpose()?))
-        };
-        match json.get("isReadOnly").and(json.get("headers")).unwrap_or(&json) {
-            Json::Array(all) => all.iter().map(listed).collect(),
-            Json::Object(all) => Ok(all
-                .iter()
-                .filter(|(_, value)| *value != Json::Null)
-                .map(|(name, value)| (marked.in_base64(name), Some(marked.restore(value))))
-                .collect()),
-            _ => Err(wrong()),
-        }
+        marked.headers(&text)
+    }
+
+    /// The headers of a Kafka source's event.
+    pub(crate) fn kafka_headers(&self) -> Result<Headers, String> {
+        let listed = self.raw(&["data".into(), "headers".into(), "headers".into()]).unwrap_or("[]");
+        Marked { event: self, found: RefCell::default() }.headers(listed)
     }
 }
 
@@ -180,6 +169,29 @@ struct Marked<'e> {
 impl Marked<'_> {
     fn render(&self, expression: &Expression) -> Result<String, String> {
         Ok(expression.text(self).map_err(|error| error.to_string())?.unwrap_or_default())
+    }
+
+    fn headers(&self, text: &str) -> Result<Headers, String> {
+        let (json, wrong) = (Json::parse(text).unwrap_or(Json::Null), || "headers is no JSON object".to_owned());
+        let listed = |header: &Json| {
+            let value = header.get("value").filter(|value| **value != Json::Null).map(|value| {
+                if header.get("valueEncoding").is_some() {
+                    decode(&self.in_base64(&value.to_text()))
+                } else {
+                    Ok(self.restore(value))
+                }
+            });
+            Ok((self.in_base64(&header.get("key").ok_or_else(wrong)?.to_text()), value.transpose()?))
+        };
+        match json.get("isReadOnly").and(json.get("headers")).unwrap_or(&json) {
+            Json::Array(all) => all.iter().map(listed).collect(),
+            Json::Object(all) => Ok(all
+                .iter()
+                .filter(|(_, value)| *value != Json::Null)
+                .map(|(name, value)| (self.in_base64(name), Some(self.restore(value))))
+                .collect()),
+            _ => Err(wrong()),
+        }
     }
 
     /// Bytes that are only a part of a value stay base64.

@@ -1,6 +1,8 @@
 //! One connection to a broker, with one request at a time.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{
@@ -39,8 +41,11 @@ requests! {
     1: FetchRequest => FetchResponse,
     2: ListOffsetsRequest => ListOffsetsResponse,
     3: MetadataRequest => MetadataResponse,
+    9: OffsetFetchRequest => OffsetFetchResponse,
+    10: FindCoordinatorRequest => FindCoordinatorResponse,
     17: SaslHandshakeRequest => SaslHandshakeResponse,
     18: ApiVersionsRequest => ApiVersionsResponse,
+    23: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse,
     36: SaslAuthenticateRequest => SaslAuthenticateResponse,
 }
 
@@ -56,12 +61,15 @@ pub(super) struct Connection {
     /// The broker's newest version of each request.
     versions: BTreeMap<i16, i16>,
     requests: i32,
+    /// Set if the broker ends the session unless it signs in again: the time for that.
+    renewal: Option<(Instant, Arc<Sasl>)>,
 }
 
 impl Connection {
     pub(super) async fn open(cluster: &KafkaCluster, address: &Address) -> Result<Self, Outcome> {
         let stream = tls::secure(cluster.guard.connect(address).await?, address, cluster.tls.as_ref()).await?;
-        let mut connection = Self { stream, versions: [(ApiVersionsRequest::KEY, 0)].into(), requests: 0 };
+        let mut connection =
+            Self { stream, versions: [(ApiVersionsRequest::KEY, 0)].into(), requests: 0, renewal: None };
         let answer = connection.call(&ApiVersionsRequest::default(), 0).await?;
         judge(answer.error_code)?;
         connection.versions = answer.api_keys.iter().map(|api| (api.api_key, api.max_version)).collect();
@@ -71,9 +79,10 @@ impl Connection {
         Ok(connection)
     }
 
-    async fn sign_in(&mut self, Sasl { mechanism, user, password }: &Sasl) -> Result<(), Outcome> {
+    async fn sign_in(&mut self, sasl: &Arc<Sasl>) -> Result<(), Outcome> {
+        let (Sasl { mechanism, user, password }, began) = (&**sasl, Instant::now());
         judge(
-            self.call(&SaslHandshakeRequest::default().with_mechanism(mechanism.word().into()), 1).await?.error_code,
+            self.request(&SaslHandshakeRequest::default().with_mechanism(mechanism.word().into()), 1).await?.error_code,
         )?;
         let config = SASLConfig::with_credentials(None, user.clone(), password.clone()).map_err(Outcome::blocked)?;
         let name = Mechname::parse(mechanism.word().as_bytes()).map_err(Outcome::blocked)?;
@@ -83,9 +92,12 @@ impl Connection {
             let mut message = Vec::new();
             let state = session.step(challenge.as_deref(), &mut message).map_err(Outcome::blocked)?;
             if state.has_sent_message() {
-                let answer = self.call(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()), 1).await?;
+                let answer =
+                    self.request(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()), 1).await?;
                 judge(answer.error_code)?;
-                challenge = Some(answer.auth_bytes);
+                let lifetime = Duration::from_millis(answer.session_lifetime_ms.try_into().unwrap_or(0));
+                let due = began.checked_add(lifetime / 2).filter(|_| !lifetime.is_zero());
+                (challenge, self.renewal) = (Some(answer.auth_bytes), due.map(|due| (due, Arc::clone(sasl))));
             }
             if state.is_finished() {
                 return Ok(());
@@ -95,6 +107,17 @@ impl Connection {
 
     /// Sends a request in the newest version that both sides know.
     pub(super) async fn call<R: Request>(&mut self, request: &R, newest: i16) -> Result<R::Response, Outcome> {
+        if let Some((_, sasl)) = self.renewal.take_if(|(due, _)| *due <= Instant::now()) {
+            self.sign_in(&sasl).await?;
+        }
+        self.request(request, newest).await
+    }
+
+    pub(super) fn knows<R: Request>(&self, version: i16) -> bool {
+        self.versions.get(&R::KEY) >= Some(&version)
+    }
+
+    async fn request<R: Request>(&mut self, request: &R, newest: i16) -> Result<R::Response, Outcome> {
         let too_old = || Outcome::blocked("the broker is too old: it must be Kafka 1.0 or newer");
         let version = newest.min(*self.versions.get(&R::KEY).ok_or_else(too_old)?);
         self.requests = self.requests.wrapping_add(1);

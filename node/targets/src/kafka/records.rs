@@ -1,11 +1,12 @@
 //! Record batches, as Kafka writes them since 0.11. Those of `kafka-protocol` lose headers whose name repeats.
 
-use std::io::Read;
+use std::io::{Read, Write as _};
 
 use bytes::{Buf, BufMut, Bytes};
 use integer_encoding::VarInt;
 
 use crate::event::Headers;
+use crate::settings::Compression;
 
 const FORMAT: u8 = 2;
 /// Bits of a batch's attributes.
@@ -38,18 +39,10 @@ impl KafkaRecord {
     }
 }
 
-/// Writes one batch without compression.
-pub(super) fn encode(records: &[&KafkaRecord]) -> Option<Bytes> {
+/// Writes one batch.
+pub(super) fn encode(records: &[&KafkaRecord], compression: Compression) -> Option<Bytes> {
     let (first, count) = (records.first()?.timestamp, i32::try_from(records.len()).ok()?);
-    let (mut body, mut one) =
-        (Vec::with_capacity(records.iter().map(|record| record.size()).sum::<usize>() + 40), Vec::new());
-    body.put_u16(0);
-    body.put_i32(count - 1);
-    body.put_i64(first);
-    body.put_i64(records.iter().map(|record| record.timestamp).max()?);
-    // No id, epoch and sequence of a producer.
-    body.put_bytes(0xff, 14);
-    body.put_i32(count);
+    let (mut plain, mut one) = (Vec::with_capacity(records.iter().map(|record| record.size()).sum()), Vec::new());
     for (record, offset) in records.iter().zip(0..) {
         one.clear();
         [0, record.timestamp.wrapping_sub(first), offset].into_iter().for_each(|number| put_number(&mut one, number));
@@ -60,11 +53,42 @@ pub(super) fn encode(records: &[&KafkaRecord]) -> Option<Bytes> {
             put_sized(&mut one, Some(name.as_bytes()));
             put_sized(&mut one, value.as_deref());
         }
-        put_sized(&mut body, Some(&one));
+        put_sized(&mut plain, Some(&one));
     }
+    let (codec, compressed) = compress(compression, plain).ok()?;
+    let mut body = Vec::with_capacity(compressed.len() + 40);
+    body.put_u16(codec);
+    body.put_i32(count - 1);
+    body.put_i64(first);
+    body.put_i64(records.iter().map(|record| record.timestamp).max()?);
+    // No id, epoch and sequence of a producer.
+    body.put_bytes(0xff, 14);
+    body.put_i32(count);
+    body.extend(compressed);
     let (length, checksum) = (i32::try_from(body.len() + 9).ok()?.to_be_bytes(), crc32c::crc32c(&body).to_be_bytes());
     // The broker sets the first offset and the epoch of the leader.
     Some([[0; 8].as_slice(), &length, &[0xff; 4], &[FORMAT], &checksum, &body].concat().into())
+}
+
+/// Returns the number of the codec too.
+fn compress(compression: Compression, plain: Vec<u8>) -> std::io::Result<(u16, Vec<u8>)> {
+    Ok(match compression {
+        Compression::None => (0, plain),
+        Compression::Gzip => {
+            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+            encoder.write_all(&plain)?;
+            (1, encoder.finish()?)
+        }
+        Compression::Snappy => (2, snap::raw::Encoder::new().compress_vec(&plain)?),
+        Compression::Lz4 => {
+            // Kafka reads no linked blocks.
+            let mut encoder = lz4::EncoderBuilder::new().block_mode(lz4::BlockMode::Independent).build(Vec::new())?;
+            encoder.write_all(&plain)?;
+            let (compressed, finished) = encoder.finish();
+            finished.map(|()| (3, compressed))?
+        }
+        Compression::Zstd => (4, zstd::bulk::compress(&plain, 0)?),
+    })
 }
 
 fn put_number(out: &mut Vec<u8>, number: i64) {
@@ -81,6 +105,8 @@ fn put_sized(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
 pub(super) struct Batch {
     /// Offset behind the batch. Compaction may have removed its last records, or all.
     pub(super) next: i64,
+    /// Epoch of the leader that has stored it.
+    pub(super) epoch: i32,
     /// The producer, if the batch belongs to a transaction.
     pub(super) transaction: Option<i64>,
     /// True if it ends a transaction, and has no data.
@@ -102,7 +128,8 @@ pub(super) fn decode(bytes: &mut Bytes) -> Option<Result<Batch, String>> {
 }
 
 fn read_batch(first: i64, mut bytes: Bytes) -> Option<Batch> {
-    let mut head = take(&mut bytes, 9)?.slice(4..);
+    let mut head = take(&mut bytes, 9)?;
+    let epoch = head.get_i32();
     if (head.get_u8(), head.get_u32()) != (FORMAT, crc32c::crc32c(&bytes)) {
         return None;
     }
@@ -123,6 +150,7 @@ fn read_batch(first: i64, mut bytes: Bytes) -> Option<Batch> {
     let transaction = (attributes & TRANSACTIONAL != 0).then_some(producer);
     Some(Batch {
         next: first.checked_add(i64::from(last) + 1)?,
+        epoch,
         transaction,
         is_marker: attributes & CONTROL != 0,
         records,
@@ -185,7 +213,13 @@ mod tests {
             KafkaRecord { timestamp: 9, headers, ..KafkaRecord::default() },
             KafkaRecord { offset: 1, key: Some("k".into()), ..KafkaRecord::default() },
         ];
-        let batch = encode(&records.each_ref()).unwrap();
+        for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
+            assert_eq!(
+                decode(&mut encode(&records.each_ref(), compression).unwrap()).unwrap().unwrap().records,
+                records
+            );
+        }
+        let batch = encode(&records.each_ref(), Compression::None).unwrap();
         assert_eq!(decode(&mut batch.clone()).unwrap().unwrap().records, records);
         assert!((0..batch.len()).all(|length| decode(&mut batch.slice(..length)).is_none()));
         for place in 16..batch.len() {

@@ -100,6 +100,16 @@ impl<const LEAST: u16, const MOST: u16> FromParameter for Number<LEAST, MOST> {
     }
 }
 
+pub struct Seconds(pub std::time::Duration);
+
+impl FromParameter for Seconds {
+    fn read(parameters: &mut Parameters, name: &str) -> Option<Self> {
+        let number = parameters.text(name)?.trim().parse::<u32>().ok();
+        let time = number.map(|seconds| Self(std::time::Duration::from_secs(seconds.into())));
+        parameters.checked(name, time, "write a number of seconds")
+    }
+}
+
 /// Names and values.
 pub struct Pairs(pub Vec<(String, String)>);
 

@@ -125,6 +125,8 @@ impl Run {
         let mut bridge = Process::start("bridge", command, &folder.path().join("log"));
         sleep(BRIDGE_START);
         self.idle("no traffic");
+        // The broker has closed the idle connection.
+        self.traffic.move_to(&self.regions.primary.brokers[0].address());
         for (name, content) in [("random bodies", Content::Noise), ("JSON orders", Content::Json)] {
             let crossed = self.regions.count(|| self.traffic.run(content, RATE, self.seconds));
             self.note_bytes(name, &crossed);
@@ -145,7 +147,7 @@ impl Run {
         });
         self.idle("no traffic");
         if links > 1 {
-            return self.figures;
+            return self.scraped();
         }
         self.load("random bodies", Content::Noise, &standby);
         self.load("JSON orders", Content::Json, &standby);
@@ -156,7 +158,16 @@ impl Run {
         self.time("then both directions run", |run| run.regions.wait_both_ways("dr0", run.topics));
         self.traffic.move_to(&standby);
         self.idle("after it: no traffic");
+        self.load("after it: random bodies, groups move", Content::Noise, &primary);
         self.load("after it: random bodies", Content::Noise, &primary);
+        self.scraped()
+    }
+
+    /// Comes last, because the leader checks the readiness of links from its first scrape on.
+    fn scraped(mut self) -> Figures {
+        let members = &self.regions.members;
+        members.running().into_iter().for_each(|place| _ = members.node(place).get("/metrics"));
+        self.idle("no traffic, metrics are scraped");
         self.figures
     }
 
@@ -183,6 +194,7 @@ impl Run {
     }
 
     fn note_bytes(&mut self, name: &str, Crossed { all, by_server }: &Crossed) {
+        assert!(*all > 0.0, "nothing has crossed the line");
         self.note(name, format!("{} kB/s", rounded(all / 1_000.0)));
         eprintln!("  bytes a second: {by_server:.0?}");
     }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::arena::{POLL_INTERVAL, arrivals};
+use crate::latency::{self, Latency};
 use causeway_tests::brokers::{Access, Cluster, ClusterSettings, Version};
 use causeway_tests::certificates::{Authority, NodeFiles};
 use causeway_tests::long_line::LongLine;
@@ -174,6 +175,28 @@ impl Wan {
         copying.run(members.node(0), "source", || {
             let cpu = ids.iter().map(|id| cpu_seconds(*id)).sum();
             (cpu, lines.iter().map(LongLine::carried).sum())
+        })
+    }
+
+    /// Has both relays copy the same messages as they are sent.
+    pub(super) fn latencies(&mut self, relays: &[Relay; 2], load: Load) -> [Latency; 2] {
+        self.runs += 1;
+        let (source, nodes) = (format!("live-{}", self.runs), relays.each_ref().map(|relay| relay.members.node(0)));
+        let copies = [0, 1].map(|number| format!("{source}-copy-{number}"));
+        self.source.admin().create_topic(&source, load.queues);
+        for (node, copy) in nodes.iter().zip(&copies) {
+            self.target.admin().create_topic(copy, load.queues);
+            let ends = (("source", source.as_str()), ("target", copy.as_str()));
+            node.create_stream(&NewStream { name: copy, source: ends.0, target: ends.1, exact_born_timestamps: false });
+            node.wait_condition(copy, "running", None);
+        }
+        let [from, to] = [&self.source, &self.target].map(|cluster| cluster.brokers[0].address());
+        load.send(&from, &source);
+        let per_queue = usize::try_from(load.messages / u64::from(load.queues)).expect("a count");
+        [0, 1].map(|at| {
+            arrivals(&self.target, &copies[at], load.queues, load.messages, COPY_TIMEOUT, || {});
+            succeeded(&nodes[at].command(&["stream", "delete", &copies[at], "--wait", "--timeout-seconds", "60"]));
+            latency::added((&from, &source), (&to, &copies[at]), load.queues, per_queue)
         })
     }
 

@@ -39,7 +39,7 @@ pub(super) async fn broker(broker: Rc<RefCell<Broker>>, incoming: Incoming, defe
     });
     let timers = async {
         let mut seconds = interval(Duration::from_secs(1));
-        for second in 0.. {
+        for second in 0..=u64::MAX {
             seconds.tick().await;
             broker.borrow_mut().tick(second);
         }

@@ -20,27 +20,27 @@ const GRPC: (&str, &str) = ("FollowGrpc", include_str!("../../../java/FollowGrpc
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// Java 5.5.0
+    /// Java 5.5.1
     Java,
     /// Java 4.9.7
     OldJava,
-    /// Java 5.5.0 that asks for routes and sends heartbeats every second
+    /// Java 5.5.1 that asks for routes and sends heartbeats every second
     QuickJava,
     Go,
     Python,
-    /// Java 5.2.0 for gRPC, through HAProxy
+    /// Java 5.2.2 for gRPC, through HAProxy
     Grpc,
 }
 
 impl Kind {
     pub fn title(self) -> &'static str {
         match self {
-            Self::Java => "Java 5.5.0",
+            Self::Java => "Java 5.5.1",
             Self::OldJava => "Java 4.9.7",
-            Self::QuickJava => "Java 5.5.0, intervals of 1 s",
+            Self::QuickJava => "Java 5.5.1, intervals of 1 s",
             Self::Go => "Go 2.1.2",
             Self::Python => "Python 0.4.4 (C++)",
-            Self::Grpc => "Java 5.2.0, gRPC",
+            Self::Grpc => "Java 5.2.2, gRPC",
         }
     }
 
@@ -107,7 +107,7 @@ impl Application {
     }
 }
 
-pub(in crate::soak) fn java(name: &str, (class, source): (&str, &str), jars: &Path, home: &Path) -> Command {
+pub fn java(name: &str, (class, source): (&str, &str), jars: &Path, home: &Path) -> Command {
     let classes = java::compiled(name, &[(&format!("{class}.java"), source)], jars);
     let mut command = Command::new("java");
     command.args(java::SMALL_JVM).arg(format!("-Duser.home={}", home.display()));

@@ -43,7 +43,7 @@ pub struct Cost {
 pub struct Book(Vec<Entry>);
 
 fn topic_of(group: &str) -> &str {
-    if TOPICS.contains(&group) { group } else { "plain" }
+    if ["broadcasting", "assigned", "popping"].contains(&group) { "plain" } else { group }
 }
 
 impl Book {

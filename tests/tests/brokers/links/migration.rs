@@ -148,7 +148,7 @@ impl Migration {
             assert!(printed.contains(left), "{left}");
         }
         let users = self.new.admin().users();
-        assert_eq!(users["reporting"].1, ["allow Topic:plain Sub"]);
+        assert_eq!(users["reporting"].1, ["allow Topic:plain Get,Sub"]);
         assert_eq!(users["payroll"].1, ["allow Topic:salaries Pub"]);
     }
 

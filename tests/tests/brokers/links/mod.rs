@@ -1,9 +1,11 @@
 //! Links between real clusters: topics, consumer groups, users, drills, and the move of producers and consumers.
 
 mod access_control;
+mod arrivals;
 mod backlog;
 mod buses;
 mod chores_soak;
+mod clients;
 mod delayed;
 mod drift;
 mod drills;

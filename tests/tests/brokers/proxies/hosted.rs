@@ -25,22 +25,28 @@ fn customer(cloud: &Cluster) -> Access {
     Access { credentials: Some(user), ..cloud.entrance() }
 }
 
-#[test]
-fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
+/// A cluster of 4.9.7, and one behind a proxy that has the customer's topics and groups.
+fn with_a_proxy() -> Fixture {
     let cloud = ClusterSettings {
         proxied: true,
         acl: Some(Acl::default()),
         ..ClusterSettings::several_masters(Version::V5_5_0)
     };
     let cloud = cloud.property("autoCreateSubscriptionGroup", "false").property("enableCreateSysGroup", "false");
-    let mut fixture = Fixture::with(ClusterSettings::new(Version::V4_9_7), cloud);
-    let (own, hosted, mut ledger) = (fixture.source.access(), customer(&fixture.target), Ledger::default());
-    ledger.consume(&own, (SOURCE, "billing"), Some(70));
+    let fixture = Fixture::with(ClusterSettings::new(Version::V4_9_7), cloud);
     ["orders", "trial"].into_iter().for_each(|topic| fixture.target.admin().create_topic(topic, 3));
     for (broker, group) in [0, 1].into_iter().flat_map(|broker| [(broker, "GID_causeway"), (broker, "billing")]) {
         fixture.target.admin().create_group(broker, group);
     }
     run(&fixture, "instance remove target", true);
+    fixture
+}
+
+#[test]
+fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
+    let mut fixture = with_a_proxy();
+    let (own, hosted, mut ledger) = (fixture.source.access(), customer(&fixture.target), Ledger::default());
+    ledger.consume(&own, (SOURCE, "billing"), Some(70));
     fixture.node.register("cloud", &hosted);
 
     has(&run(&fixture, "link create dr --from source --to cloud", false), &["cloud lists no topics", "--own-group"]);
@@ -188,6 +194,28 @@ mod soak {
     use causeway_tests::estate::{Estate, group, topic};
 
     use super::*;
+
+    #[test]
+    fn the_roll_call_needs_only_a_customers_rights() {
+        let fixture = with_a_proxy();
+        let (own, hosted, mut ledger) = (fixture.source.access(), customer(&fixture.target), Ledger::default());
+        fixture.node.register("cloud", &hosted);
+        run(&fixture, "instance change cloud --own-group GID_causeway --topic orders --group billing:orders", true);
+        run(&fixture, "link create dr --from source --to cloud", true);
+        let mut sent = ORDERS;
+        let mut work = |access: &Access, seconds| {
+            let began = Instant::now();
+            while began.elapsed().as_secs() < seconds {
+                java::send(access, SOURCE, &messages(sent..sent + 12));
+                sent += 12;
+                ledger.consume(access, (SOURCE, "billing"), None);
+            }
+        };
+        work(&own, 70);
+        run(&fixture, "link switchover dr --to cloud --route-seconds 0", true);
+        work(&hosted, 110);
+        has(&run(&fixture, "link moves dr --wait", true), &["topics 1 arrived", "groups 1 arrived"]);
+    }
 
     /// Prints the figure of the guide.
     #[test]

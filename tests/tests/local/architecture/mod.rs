@@ -45,10 +45,10 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ("node/rocketmq", &["host"]),
     ("node/rocketmq-grpc", &["rocketmq"]),
     ("node/alibaba", &["core", "rocketmq"]),
-    ("node/otlp", &[]),
+    ("node/otlp", &["host"]),
     ("node/texts", &[]),
     ("node/api", &["core", "texts"]),
-    ("node/certs", &["cluster", "core"]),
+    ("node/certs", &["cluster", "core", "host"]),
     ("node/replication", &["core", "otlp", "rocketmq", "rocketmq-grpc", "rules"]),
     ("node/secrets", &["core"]),
     (
@@ -69,7 +69,7 @@ const ALLOWED_ARROWS: &[(&str, &[&str])] = &[
     ),
     ("node/dr", &["api", "cluster", "core", "replication", "rocketmq", "runtime"]),
     ("node/name-server", &["core", "host", "replication", "rocketmq", "runtime"]),
-    ("node/targets", &["core", "rocketmq", "rules"]),
+    ("node/targets", &["core", "host", "rocketmq", "rules"]),
     ("node/bus", &["api", "core", "replication", "rocketmq", "rules", "runtime", "targets"]),
     (
         "node/admin",

@@ -5,6 +5,7 @@ mod cloud_events;
 mod company;
 mod contract;
 mod dead_letters;
+mod pipelines;
 mod real_servers;
 mod rights;
 mod sdks;

@@ -17,7 +17,7 @@ use sha1::Sha1;
 
 use super::sdks::access_key;
 
-struct Provider<'s> {
+pub(super) struct Provider<'s> {
     shop: &'s Shop,
     key: [String; 2],
     nonce: AtomicU64,
@@ -39,7 +39,7 @@ fn texts(object: &Value) -> BTreeMap<String, String> {
 }
 
 impl<'s> Provider<'s> {
-    fn new(shop: &'s Shop, user: &str) -> Self {
+    pub(super) fn new(shop: &'s Shop, user: &str) -> Self {
         Self { shop, key: access_key(shop, user), nonce: AtomicU64::new(0) }
     }
 
@@ -69,7 +69,7 @@ impl<'s> Provider<'s> {
     }
 
     /// A request that has to succeed.
-    fn call(&self, action: &str, parameters: &Value) -> Value {
+    pub(super) fn call(&self, action: &str, parameters: &Value) -> Value {
         let (status, answer) = self.send("POST", action, parameters);
         assert_eq!((status, &answer["Code"]), (200, &json!("Success")), "{action}: {answer}");
         answer

@@ -7,8 +7,8 @@ use causeway_api::bus_source::{
 };
 use causeway_api::expected::reworded;
 use causeway_bus::Account;
-use causeway_bus::settings::shown_source;
-use causeway_core::bus::{Object, ObjectId, Setting, SourceSpec, Stored};
+use causeway_bus::settings::{OPTIONS_SINCE, shown_source};
+use causeway_core::bus::{Object, ObjectId, Origin, Setting, SourceSpec, Stored};
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::topic::StartPosition;
@@ -21,7 +21,7 @@ use crate::buses::objects::store;
 use crate::eventbridge::actions::{Action, Answer};
 use crate::eventbridge::ends::Ends;
 use crate::eventbridge::fault::Fault;
-use crate::eventbridge::import::{body_format, start, start_words};
+use crate::eventbridge::import::{body_format, filter, format_in, start, start_words};
 use crate::eventbridge::instances::End;
 use crate::eventbridge::model::{SourceRocketmq, without_nulls};
 use crate::eventbridge::paging::page;
@@ -33,7 +33,7 @@ pub(super) const SCHEDULE: &str = "SourceScheduledEventParameters";
 /// Sources of the cloud that do not exist here.
 const OTHERS: [&str; 4] =
     ["SourceMNSParameters", "SourceRabbitMQParameters", "SourceSLSParameters", "SourceOSSEventParameters"];
-const ROCKETMQ_MEMBERS: [&str; 19] = [
+const ROCKETMQ_MEMBERS: [&str; 22] = [
     "RegionId",
     "InstanceId",
     "InstanceType",
@@ -53,14 +53,18 @@ const ROCKETMQ_MEMBERS: [&str; 19] = [
     "Tag",
     "Offset",
     "Timestamp",
+    "FilterType",
+    "FilterSql",
+    "BodyDataType",
 ];
-const KAFKA_MEMBERS: [&str; 10] = [
+const KAFKA_MEMBERS: [&str; 11] = [
     "RegionId",
     "InstanceId",
     "Topic",
     "ConsumerGroup",
     "OffsetReset",
     "MaximumTasks",
+    "ValueDataType",
     "Network",
     "VpcId",
     "VSwitchIds",
@@ -147,8 +151,12 @@ impl Action<'_> {
         if let Some(ends) = &ends {
             view = self.who.bus_view(Arc::clone(&ends.view));
         }
+        let before = self.source(&view).ok().map(|before| &before.spec.origin);
+        keep_start(sent.get(ROCKETMQ), request.rocketmq.as_mut(), before);
         let spec = self.checker(&view).source(&request).map_err(|faults| refused("EventSource", &faults))?;
-        let spec = SourceSpec { annotation: annotation(sent)?, ..spec };
+        let resets = u32::from(asks_for_reset(&view, before, Some(&spec.origin)));
+        let mut spec = SourceSpec { annotation: annotation(sent)?, ..spec };
+        spec.extensions.options.resets += resets;
         let arn = Account::of_bus(&view, &spec.bus).source_arn(&spec.bus, &spec.name);
         if let Some(ends) = ends {
             ends.register(self.site, self.who).await?;
@@ -167,6 +175,8 @@ impl Action<'_> {
     ) -> Result<Map<String, Value>, Fault> {
         let required =
             |name: &str| given.text(name).ok_or_else(|| invalid(format_args!("{kind}.{name} is mandatory.")));
+        // Earlier releases take these, and ignore them.
+        let option = |name: &str| given.text(name).filter(|_| self.state().cluster_version >= OPTIONS_SINCE);
         match kind {
             ROCKETMQ => {
                 let mut members = given.only(&ROCKETMQ_MEMBERS);
@@ -175,11 +185,7 @@ impl Action<'_> {
                     .map_err(|error| invalid(format_args!("{kind}: {}", reworded(&error))))?;
                 source.timestamp =
                     source.timestamp.map(|at| if at < LEAST_MILLISECONDS { at.saturating_mul(1_000) } else { at });
-                if given.text("FilterSql").is_some() {
-                    return Err(invalid(
-                        "FilterSql: a source filters by Tag; write the condition into the pattern of a rule.",
-                    ));
-                }
+                let (tag, sql) = filter(&source)?;
                 let found = ends.insert(Ends::between(
                     self.site,
                     self.who,
@@ -187,11 +193,12 @@ impl Action<'_> {
                     &End::of_source(&source),
                 )?);
                 request.rocketmq = Some(RocketmqSourceSettings {
-                    instance: found.source.to_string(),
-                    topic: required("Topic")?,
-                    tag: given.text("Tag").unwrap_or_else(|| "*".to_owned()),
+                    tag,
+                    sql,
+                    group: option("GroupID"),
                     start: start(&source)?.unwrap_or(StartPosition::Latest),
                     body_format: given.text("BodyDataType").as_deref().map(body_format).transpose()?,
+                    ..RocketmqSourceSettings::new(found.source.to_string(), required("Topic")?)
                 });
                 members.extend(
                     given.text("InstancePassword").map(|_| ("InstancePassword".to_owned(), json!(Setting::MASK))),
@@ -205,8 +212,13 @@ impl Action<'_> {
                     "earliest" => StartPosition::Earliest,
                     _ => return Err(invalid("OffsetReset: write latest or earliest")),
                 };
-                request.kafka =
-                    Some(KafkaSourceSettings { connection: required("InstanceId")?, topic: required("Topic")?, start });
+                request.kafka = Some(KafkaSourceSettings {
+                    start,
+                    body_format: option("ValueDataType").map(|text| format_in("ValueDataType", &text)).transpose()?,
+                    group: option("ConsumerGroup"),
+                    region: option("RegionId"),
+                    ..KafkaSourceSettings::new(required("InstanceId")?, required("Topic")?)
+                });
                 Ok(given.only(&KAFKA_MEMBERS))
             }
             WEBHOOK => {
@@ -253,7 +265,7 @@ impl Action<'_> {
                     json!({ "InstanceId": instance, "Topic": topic, "Tag": tag, "Offset": offset, "Timestamp": timestamp }),
                 ))
             }
-            PutSource { kafka: Some(KafkaSourceSettings { connection, topic, start }), .. } => {
+            PutSource { kafka: Some(KafkaSourceSettings { connection, topic, start, .. }), .. } => {
                 let reset = if start == StartPosition::Latest { "latest" } else { "earliest" };
                 Some((KAFKA, json!({ "InstanceId": connection, "Topic": topic, "OffsetReset": reset })))
             }
@@ -293,6 +305,24 @@ impl Action<'_> {
         }
         without_nulls(shown)
     }
+}
+
+/// Keeps the start of a source whose change has no `Offset` and the same topic.
+pub(super) fn keep_start(sent: Option<&Value>, new: Option<&mut RocketmqSourceSettings>, before: Option<&Origin>) {
+    if let (Some(new), Some(Origin::Rocketmq(before))) = (new, before)
+        && sent.is_none_or(|sent| Members(sent).text("Offset").is_none())
+        && before.topic.topic.rsplit('%').next() == new.topic.trim().rsplit('%').next()
+    {
+        new.start = before.start;
+    }
+}
+
+/// True if a change names another `Offset` for the topic that a source reads.
+pub(super) fn asks_for_reset(view: &State, before: Option<&Origin>, new: Option<&Origin>) -> bool {
+    let is_other = |(before, new): (&Origin, &Origin)| before.shares_positions(new) && before.start() != new.start();
+    view.cluster_version >= OPTIONS_SINCE
+        && before.and_then(Origin::topic).is_some()
+        && before.zip(new).is_some_and(is_other)
 }
 
 fn external_type(parameters: &str) -> &'static str {

@@ -9,6 +9,7 @@ use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
 use causeway_api::expected::reworded;
 use causeway_bus::settings::shown_event_stream;
 use causeway_bus::status;
+use causeway_bus::warnings::{self, VERSION};
 use causeway_core::bus::{BusCommand, EventStreamSpec, Object, ObjectId, ReaderId, Stored};
 use causeway_core::command::{Command, Envelope};
 use causeway_core::name::Name;
@@ -20,14 +21,14 @@ use causeway_replication::clock;
 use serde_json::{Map, Value, json};
 
 use super::members::{Members, annotation, kept};
-use super::sources::{KAFKA, ROCKETMQ, SCHEDULE};
+use super::sources::{KAFKA, ROCKETMQ, SCHEDULE, asks_for_reset, keep_start};
 use super::{refused, sinks, targets};
 use crate::buses::objects::store;
 use crate::eventbridge::actions::{Action, Answer, already_there};
 use crate::eventbridge::ends::Ends;
 use crate::eventbridge::export::needs_somebody;
 use crate::eventbridge::fault::Fault;
-use crate::eventbridge::import::{ANNOTATION, expect_no_functions};
+use crate::eventbridge::import::{ANNOTATION, expect_no_functions, place, word};
 use crate::eventbridge::instances::End;
 use crate::eventbridge::model::{RunOptions, without_nulls};
 use crate::http::answer::Error;
@@ -136,9 +137,14 @@ impl Action<'_> {
             (None, Some(before)) => run_options(&view, &before.spec),
             (run, _) => without_nulls(json!(run.unwrap_or_default())),
         };
-        let (source, sent_source) = self.read_source(name, &mut needs)?;
+        let (mut source, sent_source) = self.read_source(name, &mut needs)?;
+        keep_start(
+            sent_source.get(ROCKETMQ),
+            source.rocketmq.as_mut(),
+            before.and_then(|before| before.spec.source.origin()),
+        );
         let (kind, sink) = self.kind_in("Sink")?;
-        let (mut target, outline) = sinks::import(&kind, &sink, Members(&run))?;
+        let (mut target, outline) = sinks::import(&kind, &sink, Members(&run), view.cluster_version)?;
         if kind == ROCKETMQ_SINK {
             let end =
                 End::of_sink(&serde_json::from_value(sink).map_err(|error| Fault::invalid("Sink", reworded(&error)))?)?;
@@ -147,7 +153,9 @@ impl Action<'_> {
         }
         let mut request = match before {
             Some(before) => {
-                target.concurrency = before.spec.target.concurrency;
+                if Members(&run).number("MaximumTasks")?.is_none_or(|tasks| tasks == 0) {
+                    target.concurrency = before.spec.target.concurrency;
+                }
                 PutEventStream { source, target, ..shown_event_stream(&view, &before.spec) }
             }
             None => PutEventStream { source, desired: DesiredState::Ready, ..PutEventStream::new(name, target) },
@@ -156,9 +164,10 @@ impl Action<'_> {
         for (parameter, value) in
             [("Description", &mut request.about.description), ("FilterPattern", &mut request.pattern)]
         {
-            self.parameters.text(parameter).into_iter().for_each(|given| given.clone_into(value));
+            self.parameters.new_text(parameter).into_iter().for_each(|given| given.clone_into(value));
         }
-        let sent = [("Source", sent_source), ("Sink", outline), ("RunOptions", run)]
+        let version = json!(view.cluster_version);
+        let sent = [("Source", sent_source), ("Sink", outline), ("RunOptions", run), (VERSION, version)]
             .map(|(name, value)| (name.to_owned(), value));
         request.about.annotations.extend(annotation(Map::from_iter(sent))?.map(|text| (ANNOTATION.to_owned(), text)));
         let name = self.store_event_stream(&request, before.map(|before| before.version), needs).await?;
@@ -179,11 +188,12 @@ impl Action<'_> {
             BUS => {}
             ROCKETMQ | KAFKA | SCHEDULE => drop(self.read_origin(&kind, given, &mut origin, &mut needs.instances)?),
             APACHE_KAFKA => {
+                sinks::expect_own_key(given)?;
                 let parameter = |member: &str| {
                     Some((sinks::parameter_name(member).to_owned(), ParameterSettings::Constant(given.text(member)?)))
                 };
                 let parameters: BTreeMap<_, _> = CONNECTION.into_iter().filter_map(parameter).collect();
-                let mut members = given.only(&["Topic", "OffsetReset"]);
+                let mut members = given.only(&["Topic", "OffsetReset", "ConsumerGroup", "ValueDataType"]);
                 members.insert("InstanceId".to_owned(), json!(own_connection(name)));
                 self.read_origin(KAFKA, Members(&members.into()), &mut origin, &mut None)?;
                 needs.connection = Some(PutConnection {
@@ -221,7 +231,9 @@ impl Action<'_> {
             Arc::make_mut(&mut view).apply(0, &planned);
             objects.push((object, expected));
         }
-        let spec = self.checker(&view).event_stream(request).map_err(refuse)?;
+        let mut spec = self.checker(&view).event_stream(request).map_err(refuse)?;
+        let before = view.catalog.streams.get(&spec.name).and_then(|before| before.spec.source.origin());
+        spec.extensions.options.resets += u32::from(asks_for_reset(&view, before, spec.source.origin()));
         let (name, stream) = (spec.name.clone(), Object::Stream(Arc::new(spec)));
         crate::buses::objects::check(self.site, self.who, &view, &stream, version)?;
         if let Some(ends) = &needs.instances {
@@ -249,7 +261,10 @@ impl Action<'_> {
             _ => "STARTING",
         };
         let details = status.map(|status| {
-            let extensions = json!({ "State": status.state, "Reason": status.why, "Code": status.code });
+            let warnings = warnings::of(&Object::Stream(Arc::new(stream.clone())));
+            let warnings = Some(warnings).filter(|warnings| !warnings.is_empty());
+            let extensions =
+                json!({ "State": status.state, "Reason": status.why, "Code": status.code, "Warnings": warnings });
             json!({ "DiffOffset": status.lag_events, "Extensions": extensions })
         });
         without_nulls(json!({
@@ -266,16 +281,45 @@ impl Action<'_> {
     }
 }
 
-/// The members that were sent, with the current values in place of theirs.
+/// The members that were sent, with the current values in place of those that mean something else.
 fn merged(sent: Option<&Value>, current: &Value) -> Value {
-    sent.into_iter().chain([current]).filter_map(Value::as_object).flat_map(Map::clone).collect::<Map<_, _>>().into()
+    let mut members = sent.and_then(Value::as_object).cloned().unwrap_or_default();
+    for (name, value) in current.as_object().into_iter().flatten() {
+        let value = match (members.get(name), value) {
+            (sent, Value::Object(_)) => merged(sent, value),
+            (Some(sent), _) if means(name, sent, value) => continue,
+            _ => value.clone(),
+        };
+        members.insert(name.clone(), value);
+    }
+    members.into()
+}
+
+/// True if a member that was sent is another way to write its current value.
+fn means(name: &str, sent: &Value, current: &Value) -> bool {
+    match (name, sent.as_str().zip(current.as_str())) {
+        ("ErrorsTolerance" | "PushRetryStrategy", Some((sent, current))) => word(sent) == word(current),
+        ("Tag", Some(texts)) => texts == ("", "*"),
+        ("Arn", Some((sent, current))) => {
+            let bus = |arn: &str| arn.split_once(":eventbus/").map(|(_, bus)| bus.to_owned());
+            (place(sent).ok(), bus(sent)) == (place(current).ok(), bus(current))
+        }
+        ("Throttling", _) => current.is_null() && *sent == 0,
+        ("DeadLetterQueue", _) => current.is_null() && Members(sent).text("Arn").is_none(),
+        _ => false,
+    }
 }
 
 fn shown_source(source: &EventSourceSettings, sent: Option<&Value>) -> Value {
     let (kind, current) = match source {
         _ if sent.is_some_and(|sent| sent.get(APACHE_KAFKA).is_some()) => (APACHE_KAFKA, Value::Null),
         EventSourceSettings { rocketmq: Some(from), .. } => {
-            (ROCKETMQ, json!({ "InstanceId": from.instance, "Topic": from.topic, "Tag": from.tag }))
+            let sent = Members(sent.and_then(|sent| sent.get(ROCKETMQ)).unwrap_or(&Value::Null));
+            // `FilterType` may have ruled out a filter that was sent.
+            let (is_chosen, sql) = (sent.text("FilterType").is_some(), from.sql.clone());
+            let tag = sent.text("Tag").filter(|_| is_chosen && sql.is_some()).unwrap_or_else(|| from.tag.clone());
+            let current = json!({ "InstanceId": from.instance, "Topic": from.topic, "Tag": tag, "FilterSql": sql });
+            (ROCKETMQ, without_nulls(current))
         }
         EventSourceSettings { kafka: Some(from), .. } => {
             (KAFKA, json!({ "InstanceId": from.connection, "Topic": from.topic }))

@@ -244,7 +244,7 @@ impl Subject<'_> {
             }
             // A refill brings what an earlier primary has given up.
             let is_given_up = partition.start == self.stream.spec.start && view.starts_after_given_up(self.stream);
-            start = Some(partition.start).filter(|_| overlap.compared.start > 0 && !self.is_at_standby && !is_given_up);
+            start = (overlap.compared.start > 0 && !self.is_at_standby && !is_given_up).then_some(partition.start);
         }
         for &(id, partition) in &self.back {
             if let Some(before) = lost_originals(partition) {

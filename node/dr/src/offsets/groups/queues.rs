@@ -124,6 +124,23 @@ impl<'a> Queues<'a> {
         places.filter_map(|place| self.parts.get_key_value(place)).collect()
     }
 
+    /// True if a group has moved from the standby to the primary in all these topics, and no record of it is left to
+    /// forget. Its offsets at the source are then those that the other direction writes.
+    pub(super) fn has_moved_on(&self, group: &str, consumed: &Offsets, present: Option<&Offsets>) -> bool {
+        let Scope { link, way: (source, target), .. } = *self.scope;
+        let has_moved = |(place, parts): (&TopicQueue, &Vec<Part<'_>>)| {
+            let is_home = |part: &Part<'_>| {
+                link.homes.get(&GroupTopic { group: group.to_owned(), topic: part.topic.to_owned() }) == Some(target)
+            };
+            parts.first().is_some_and(is_home)
+                && present.is_some_and(|present| present.contains_key(place))
+                && parts.iter().all(|part| !part.partition.group_offsets.contains_key(group))
+        };
+        link.is_closed(source)
+            && link.operation.is_none()
+            && self.of(consumed).into_iter().map(has_moved).min() == Some(true)
+    }
+
     /// Highest offset of these groups in each partition, if it is past the checkpoint.
     pub(super) fn past_checkpoints<'b>(&self, groups: impl Iterator<Item = &'b Offsets>) -> BTreeMap<PartitionId, i64> {
         let mut highest = BTreeMap::new();

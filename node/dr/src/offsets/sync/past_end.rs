@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_core::partition::PartitionId;
+use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_runtime::proposer::Proposer;
 use tokio::time::Instant;
@@ -33,7 +34,11 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             let partition = self.view.partitions.get(id).filter(|partition| partition.fault.is_none());
             partition.and_then(|partition| partition.checkpoint.as_ref()).is_some_and(|done| done.source_next < *offset)
         });
+        let now = self.keeping.proposer.view();
         let due = unreached.extract_if(.., |id, (offset, since)| {
+            if end_of_copies(&now, id) >= Some(*offset) {
+                return false;
+            }
             // Another node copies it, into a shared queue.
             let Some(gauge) = self.keeping.status.gauge(id) else { return since.elapsed() >= LEAD };
             let figures = gauge.figures();
@@ -45,4 +50,16 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let topics = BTreeSet::from_iter(streams.map(|stream| stream.spec.source.topic.clone()));
         try_clamp(&self.keeping.instances, self.link, self.way.0, topics, Loss::PastEnd).await;
     }
+}
+
+/// End of the copies that the opposite direction has written into a partition's source queue. The partition passes them
+/// late, above all while it is dormant. After a restart, they may be those of an earlier queue.
+fn end_of_copies(view: &State, id: &PartitionId) -> Option<i64> {
+    let queue = view.partitions.get(id).filter(|partition| !partition.is_restarted())?.source(id).queue_id();
+    let writers = view.partitions_of(view.opposite_of(view.stream_by_id(id.stream)?)?.id).map(|(_, writer)| writer);
+    let writers = writers.filter(|writer| writer.target == queue && !writer.queue.phase.is_over());
+    writers
+        .filter(|writer| writer.fault.is_none())
+        .filter_map(|writer| Some(writer.checkpoint.as_ref()?.target_next))
+        .max()
 }

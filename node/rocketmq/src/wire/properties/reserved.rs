@@ -40,7 +40,7 @@ pub fn reserved(name: &[u8], value: &[u8]) -> Disposition {
         // Lets a producer at the source lower the durability of the copy. All producers set true by default.
         b"WAIT" if value == b"true" => Disposition::Strip,
         b"WAIT" => Disposition::StripAndRemember,
-        // Set again by the target or by the consumer that pulls, or refers to a position at the source.
+        // Replaced by those of the target, set by the consumer that pulls, or refers to a position at the source.
         b"CLUSTER" | b"MSG_REGION" | b"TRACE_ON" | b"__CRC32#" | b"MAX_OFFSET" | b"MIN_OFFSET" | b"POP_CK"
         | b"POP_CK_OFFSET" => Disposition::Strip,
         _ if name.starts_with(b"__RMQ.TRANSIENT.") => Disposition::Strip,

@@ -1,6 +1,5 @@
 //! Converts between the cluster's clock and that of the source's broker, which stamps the messages.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +40,7 @@ pub(super) fn may_pass(error: &Error) -> bool {
 
 /// Keeps the lag of a partition independent of the difference of the clocks. Asks a broker only while the partition
 /// reads it directly, because a source behind relays may not be reachable from here.
-pub(super) async fn follow(source: Client, broker: String, gauge: Arc<PartitionGauge>) -> Infallible {
+pub(super) async fn follow(source: Client, broker: String, gauge: Arc<PartitionGauge>) -> ! {
     loop {
         let path = gauge.figures().read_path;
         if path == Some(ReadPath::Direct) {

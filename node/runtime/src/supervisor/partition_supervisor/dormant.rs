@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use super::PartitionSupervisor;
 use crate::connections::nearby::{DormantQueue, DormantQueues};
 use crate::proposer::Proposer;
-use crate::supervisor::dormancy::{Candidate, reads_standby};
+use crate::supervisor::dormancy::{Candidate, is_failing_over, reads_standby, waits_for_failover};
 
 /// Interval at which looks that are due begin, and at which runs are checked.
 pub(super) const TICK: Duration = Duration::from_secs(1);
@@ -54,6 +54,10 @@ pub(super) struct Dormancy {
     dormant: BTreeMap<PartitionId, Dormant>,
     /// Partitions that read a standby and need a run.
     awake: BTreeMap<PartitionId, Awake>,
+    /// Partitions that start when a failover has opened the new primary.
+    held: BTreeSet<PartitionId>,
+    /// Links with such a failover.
+    failing: BTreeSet<LinkId>,
     /// Links that allow it, with their standbys.
     standbys: BTreeSet<(LinkId, Name)>,
     requests: usize,
@@ -88,9 +92,18 @@ impl Awake {
 }
 
 impl<P: Proposer> PartitionSupervisor<P> {
-    /// Has dormant partitions reconciled after a link has changed its standby.
+    fn is_large(&self, view: &State) -> bool {
+        view.partitions.len() >= self.deps.shared.settings.dormant_from_queues
+    }
+
+    /// Has dormant partitions reconciled after a link has changed its standby, and held ones after its failover.
     pub(super) fn follow_standbys(&mut self, view: &State) {
-        let is_large = view.partitions.len() >= self.deps.shared.settings.dormant_from_queues;
+        let failing = BTreeSet::from_iter(view.links.values().filter(|link| is_failing_over(link)).map(|link| link.id));
+        if self.dormancy.failing != failing {
+            self.dormancy.failing = failing;
+            self.due.append(&mut self.dormancy.held);
+        }
+        let is_large = self.is_large(view);
         let links = view.links.values().filter(|link| is_large && link.both_ways_since.is_some() && !link.undecided);
         let standbys = BTreeSet::from_iter(links.map(|link| (link.id, link.standby().clone())));
         if self.dormancy.standbys != standbys {
@@ -99,9 +112,16 @@ impl<P: Proposer> PartitionSupervisor<P> {
         }
     }
 
-    /// Returns true if a partition is dormant in place of a run that would start.
+    /// Returns true if a partition is dormant or held in place of a run that would start.
     pub(super) fn is_dormant(&mut self, view: &State, id: &PartitionId, would_start: bool) -> bool {
         let known = self.dormancy.dormant.remove(id);
+        let may_wait = would_start && !self.dormancy.failing.is_empty() && self.is_large(view);
+        if may_wait && view.stream_by_id(id.stream).is_some_and(|stream| waits_for_failover(view, stream)) {
+            // The last look says nothing about a source that takes producers now.
+            self.gauge(id, view, clock::now()).source_lost();
+            self.dormancy.held.insert(id.clone());
+            return true;
+        }
         let is_allowed = would_start && !self.dormancy.standbys.is_empty() && !self.dormancy.awake.contains_key(id);
         let Some(version) = is_allowed.then(|| Candidate::of(view, id)).flatten().map(|found| found.version()) else {
             return false;

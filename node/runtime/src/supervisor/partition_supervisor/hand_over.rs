@@ -84,7 +84,7 @@ impl<P: Proposer> PartitionSupervisor<P> {
                     // The committed checkpoint is further ahead.
                     self.deps.progress.forget(&partition, epoch);
                 }
-                Some(RETRY).filter(|_| !is_shown)
+                (!is_shown).then_some(RETRY)
             }
             Ok(Ok(_)) => {
                 tracing::info!(%stream, %partition, %epoch, "this ownership of the partition is over");

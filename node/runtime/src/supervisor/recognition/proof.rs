@@ -109,7 +109,7 @@ pub(super) fn uses<'a>(view: &'a State, instance: &'a Instance) -> impl Iterator
             let is_read = stream.spec.source.instance == *name && !partition.queue.phase.is_over();
             let source = Some((partition.source_broker(id), true)).filter(|(broker, _)| is_read && !broker.is_empty());
             let is_written = stream.spec.target.instance == *name;
-            let target = Some((partition.target.broker.as_str(), false)).filter(|_| is_written);
+            let target = is_written.then_some((partition.target.broker.as_str(), false));
             let used = move |(broker, is_source)| Use { id, partition, stream, broker, is_source };
             source.into_iter().chain(target).map(used)
         })

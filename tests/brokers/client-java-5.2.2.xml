@@ -1,15 +1,15 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the Java SDKs of Alibaba Cloud are built on. -->
+<!-- Apache's Java client for the gRPC protocol. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>causeway.tests</groupId>
-  <artifactId>tea-openapi-0.3.15</artifactId>
+  <artifactId>client-java-5.2.2</artifactId>
   <version>1</version>
   <dependencies>
     <dependency>
-      <groupId>com.aliyun</groupId>
-      <artifactId>tea-openapi</artifactId>
-      <version>0.3.15</version>
+      <groupId>org.apache.rocketmq</groupId>
+      <artifactId>rocketmq-client-java</artifactId>
+      <version>5.2.2</version>
     </dependency>
   </dependencies>
 </project>

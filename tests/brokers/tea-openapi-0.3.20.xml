@@ -1,15 +1,15 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Java client that the programs in tests/java use, with its LZ4 and ZSTD libraries. -->
+<!-- What the Java SDKs of Alibaba Cloud are built on. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>causeway.tests</groupId>
-  <artifactId>client-5.5.0</artifactId>
+  <artifactId>tea-openapi-0.3.20</artifactId>
   <version>1</version>
   <dependencies>
     <dependency>
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-client</artifactId>
-      <version>5.5.0</version>
+      <groupId>com.aliyun</groupId>
+      <artifactId>tea-openapi</artifactId>
+      <version>0.3.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -1,15 +1,15 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache's Java client for the gRPC protocol. -->
+<!-- Apache Kafka 4.4.0, as the tests run it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>causeway.tests</groupId>
-  <artifactId>client-java-5.2.0</artifactId>
+  <artifactId>kafka-4.4.0</artifactId>
   <version>1</version>
   <dependencies>
     <dependency>
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-client-java</artifactId>
-      <version>5.2.0</version>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>4.4.0</version>
     </dependency>
   </dependencies>
 </project>
