@@ -112,7 +112,9 @@ impl Source<'_> {
     /// Returns the offset of a message that cannot be read, with the reason.
     async fn make_events(&self, mut reader: QueueReader<'_>, inlet: Inlet) -> Result<Option<(i64, String)>, Ended> {
         let key = self.order_key(&reader.queue.1);
-        while let Some(page) = reader.next().await {
+        loop {
+            inlet.ready().await?;
+            let Some(page) = reader.next_in_turn().await else { return Ok(None) };
             let (mut records, mut missing) =
                 (page.records().map(|(_, record)| record).peekable(), page.missing.clone());
             loop {
@@ -130,7 +132,6 @@ impl Source<'_> {
                 }
             }
         }
-        Ok(None)
     }
 
     /// Makes events of the next records, up to one that cannot be read. `end` is the position behind all.

@@ -20,7 +20,7 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::{PartitionExit, ReadAheadBudget, clock};
 use causeway_rocketmq::wire::record::Record;
 use futures::StreamExt as _;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::brokers::{Brokers, TopicQueue};
@@ -100,9 +100,15 @@ pub(super) struct Feed {
     pub(super) window: watch::Receiver<Window>,
     /// The highest offset for which a reader has waited.
     wanted: watch::Sender<i64>,
+    released: Arc<Notify>,
 }
 
 impl Feed {
+    /// Drops the pages now, unless the queue has another reader.
+    pub(super) fn release(&self) {
+        self.released.notify_one();
+    }
+
     pub(super) fn want(&self, offset: i64) {
         self.wanted.send_if_modified(|wanted| std::mem::replace(wanted, offset.max(*wanted)) < offset);
     }
@@ -158,15 +164,17 @@ impl Feeds {
         let ((shown, window), (wanted, asked)) = (watch::channel(empty), watch::channel(position.next));
         let filler =
             Filler { feeds: Arc::clone(self), queue: queue.clone(), readers: Arc::downgrade(all), window: shown };
+        let feed = Arc::new(Feed { window, wanted, released: Arc::default() });
+        let released = Arc::clone(&feed.released);
         // A task of its own: a read that nobody polls may hold a connection that others wait for.
         tokio::task::spawn_local(async move {
             tokio::select! {
                 biased;
                 () = filler.window.closed() => {}
+                () = filler.release_pages(&released) => {}
                 () = filler.fill(asked) => {}
             }
         });
-        let feed = Arc::new(Feed { window, wanted });
         feeds.push(Arc::downgrade(&feed));
         feed
     }
@@ -198,6 +206,18 @@ impl Filler {
                 waits.succeeded();
             }
             sleep(waits.failed()).await;
+        }
+    }
+
+    async fn release_pages(&self, released: &Notify) {
+        loop {
+            released.notified().await;
+            if self.readers.strong_count() <= 1 {
+                self.window.send_if_modified(|window| {
+                    (window.pages, window.bytes) = (VecDeque::new(), 0);
+                    false
+                });
+            }
         }
     }
 

@@ -3,6 +3,8 @@
 //! Nothing is passed in silence. Messages that are gone are reported, a damaged one stops the reader, and a queue that
 //! was truncated or replaced is read again from the time of the last message that was read.
 
+mod turns;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -14,7 +16,9 @@ use causeway_core::provenance::{Kind, PROPERTY, Provenance};
 use causeway_replication::read::cursor::behind;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::record::Record;
+use tokio::sync::OwnedSemaphorePermit;
 
+pub(super) use self::turns::Turns;
 use super::brokers::TopicQueue;
 use super::feed::{Feed, Page, QueueFeeds, Window};
 use crate::readers::run::{Run, waits};
@@ -30,11 +34,13 @@ pub struct Part {
     /// Indexes of the records that are for this reader.
     selected: Vec<usize>,
     pub after: Position,
+    /// Set by [`QueueReader::next_in_turn`].
+    turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Part {
     fn up_to(after: Position) -> Self {
-        Self { missing: None, page: None, selected: Vec::new(), after }
+        Self { missing: None, page: None, selected: Vec::new(), after, turn: None }
     }
 
     /// The records, each with its index in the page.
@@ -179,7 +185,7 @@ impl<'r> QueueReader<'r> {
         let after = behind(records.clone().last()?.1);
         let selected =
             records.filter(|(_, record)| self.is_for_it(record, end_of_copies)).map(|(index, _)| index).collect();
-        Some(Part { missing: None, page: Some(Arc::clone(page)), selected, after })
+        Some(Part { missing: None, page: Some(Arc::clone(page)), selected, after, turn: None })
     }
 
     fn is_for_it(&self, record: &Record, end_of_copies: i64) -> bool {

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::cause::{cause, one_line};
 use super::feed::Feeds;
+use super::queue::Turns;
 
 /// Key of a problem that is not that of one queue.
 pub const WHOLE: &str = "";
@@ -38,6 +39,7 @@ pub struct Run {
     pub lease: LeaseGuard,
     pub end: StopSignal,
     pub feeds: Arc<Feeds>,
+    pub(super) turns: Turns,
     live: Mutex<Live>,
 }
 
@@ -73,7 +75,8 @@ impl Run {
         let copies = reader.extensions.moved.as_ref().map(|moved| moved.copies.clone()).unwrap_or_default();
         let live = Mutex::new(Live { positions, counts, skips, copies, ..Live::default() });
         let (topic, wanted) = (state.topic_read_by(id).cloned(), state.topic_for(id));
-        Some(Self { id: id.clone(), reader, topic, wanted, view, lease, end: StopSignal::default(), feeds, live })
+        let (end, turns) = Default::default();
+        Some(Self { id: id.clone(), reader, topic, wanted, view, lease, end, feeds, turns, live })
     }
 
     fn live(&self) -> MutexGuard<'_, Live> {
@@ -198,6 +201,10 @@ impl Run {
         }
         let since = live.problems.get(key).map_or_else(clock::now, |problem| problem.since);
         live.problems.insert(key.to_owned(), Problem { code: code.number(), why, since });
+    }
+
+    pub(super) fn has_problem(&self, key: &str) -> bool {
+        self.live().problems.contains_key(key)
     }
 
     /// Names the event of a problem, so that an operator can skip it.

@@ -1,5 +1,6 @@
 //! Readers on queues in memory, with the faults that the sources of streams are tested with.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -126,11 +127,13 @@ async fn read_in(
         let run = Run::new(id, (&replica.state, view.clone()), lease, Arc::clone(&feeds)).unwrap();
         let got = std::cell::RefCell::new(Vec::new());
         let reading = follow(&run, async |mut reader| {
-            while let Some(part) = reader.next().await {
+            while let Some(part) = reader.next_in_turn().await {
                 part.missing.iter().for_each(|offsets| run.note_missing(&reader.name, offsets));
                 let keys = part.records().map(|(_, record)| record.property("KEYS").unwrap());
                 got.borrow_mut().extend(keys.map(|key| str::from_utf8(key).unwrap().parse::<u64>().unwrap()));
-                sleep(*time).await;
+                if part.page.is_some() {
+                    sleep(*time).await;
+                }
                 run.advance(&reader.name, part.after);
             }
         });
@@ -221,6 +224,25 @@ async fn a_hundred_readers_cost_the_reads_of_one_and_a_slow_one_delays_none() {
     assert_eq!(reads(hundred().collect()).await, (of_one, 100));
     let (with_slow, complete) = reads(hundred().chain([10, 900].map(Duration::from_secs)).collect()).await;
     assert!(complete == 101 && with_slow < of_one * 2, "{complete} readers, {with_slow} reads, {of_one} for one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn queues_with_a_backlog_take_turns_also_if_it_comes_during_a_long_poll() {
+    // In ten minutes, 16 queues at a time hold their part for so many seconds.
+    for (comes_after, holds, expected) in [(0, 250, 48), (5, 250, 48), (5, 10, 100)] {
+        let mut replica = Replica::with_partitions(1);
+        replica.apply(event_stream(0, &stream().source));
+        let queues = Vec::from_iter((0..100).map(|_| MemoryQueue::default()));
+        let large = |number| Message { body: vec![b'x'; 64 << 10].into(), ..message(number) };
+        let fill = async {
+            if comes_after > 0 {
+                sleep(Duration::from_secs(comes_after)).await;
+            }
+            (0..).zip(&queues).for_each(|(number, queue)| _ = queue.append_all([large(number)]));
+        };
+        let (_, got) = read_in(replica, queues.clone(), &[Duration::from_secs(holds)], fill).await.remove(0);
+        assert_eq!((got.len(), BTreeSet::from_iter(&got).len()), (expected, expected), "{got:?}");
+    }
 }
 
 /// The copies are in one queue, and the new messages in another. Messages before 5 were delivered before the move.
