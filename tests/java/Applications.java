@@ -12,11 +12,13 @@ import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.exception.RemotingException;
 
 /**
  * Producers and consumers that a test starts and stops by appending lines to the file JOURNAL.commands:
@@ -109,7 +111,7 @@ public final class Applications {
                 consumer.pause(found);
                 for (MessageQueue queue : found) {
                     offsets.putIfAbsent(place(words[2], queue.getBrokerName(), queue.getQueueId()), 0L);
-                    consumer.seek(queue, offsets.get(place(words[2], queue.getBrokerName(), queue.getQueueId())));
+                    seek(consumer, queue, offsets.get(place(words[2], queue.getBrokerName(), queue.getQueueId())));
                 }
                 consumer.resume(found);
             }
@@ -125,6 +127,20 @@ public final class Applications {
         offsets.forEach((place, offset) -> journal.println(name + ".offset " + place + "=" + offset));
         consumer.shutdown();
         journal.println(name + ".ended 0");
+    }
+
+    /** A seek interrupts the pull of its queue. That can close the connection over which the next seek asks. */
+    private static void seek(DefaultLitePullConsumer consumer, MessageQueue queue, long offset) throws Exception {
+        for (int attempt = 1; ; attempt++, Thread.sleep(200)) {
+            try {
+                consumer.seek(queue, offset);
+                return;
+            } catch (MQClientException failed) {
+                if (attempt == 10 || !(failed.getCause() instanceof RemotingException)) {
+                    throw failed;
+                }
+            }
+        }
     }
 
     private static String place(String topic, String broker, int queue) {
