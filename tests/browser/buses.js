@@ -102,6 +102,8 @@ async function eventStream(user) {
   await user.press("Edit direct");
   await user.submit({ Tags: "paid" }, "Save", /direct/);
   await user.page.getByRole("row", { name: /^direct .* running / }).waitFor();
+  await user.follow("direct");
+  await user.page.getByRole("heading", { name: "direct" }).waitFor();
   await user.press("Pause direct");
   await user.dialog.getByRole("button", { name: "Pause" }).click();
   await user.page.getByRole("row", { name: /^direct .* paused / }).waitFor();

@@ -157,15 +157,19 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
         }
         let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
         effects.extend(hosted::missing_topics(instances, &view, &object).await);
-        effects.extend(warnings::of(&object));
+        effects.extend(warnings::of(&object).into_iter().chain(objects::unknown_group(site, &object).await));
         let (tests, preview) = join(targets::test_changed(site, &object), targets::preview(site, who, &object)).await;
         effects.extend(preview);
         let failed_tests = tests.iter().filter(|(failed, _)| *failed).map(|(_, text)| text.clone()).collect();
         effects.extend(tests.into_iter().map(|(_, text)| text));
         return Ok(json(&ObjectPlan { dry_run, effects, failed_tests }));
     }
+    objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
+    let unknown_group = objects::unknown_group(site, &object).await;
     store(site, who, object, expected).await?;
-    answer(site, who, &id, if expected.is_some() { StatusCode::OK } else { StatusCode::CREATED })
+    let mut shown = shown(site, who, &site.bus_view(who), &id)?;
+    shown.warnings.extend(unknown_group);
+    Ok(versioned(if expected.is_some() { StatusCode::OK } else { StatusCode::CREATED }, shown.version, &shown))
 }
 
 async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {

@@ -1,5 +1,6 @@
 //! Tries an event stream on the newest events of its source, and delivers nothing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::bus::{EventSource, EventStreamSpec, Origin};
@@ -15,8 +16,10 @@ use futures::future::try_join_all;
 use crate::Buses;
 use crate::cloud_event::{NewEvent, Stamp};
 use crate::history::event_of;
+use crate::open::{self, hide_secrets};
 use crate::source::rocketmq::{Messages, SERVICE};
 use crate::warnings::expressions;
+use crate::writer::Writer;
 
 /// Number of events that are tried.
 const EVENTS: u8 = 10;
@@ -37,7 +40,7 @@ impl Buses {
     ///
     /// # Errors
     /// A request failed.
-    pub async fn preview(&self, stream: &EventStreamSpec) -> Result<Vec<String>, RequestError> {
+    pub async fn preview(self: &Arc<Self>, stream: &EventStreamSpec) -> Result<Vec<String>, RequestError> {
         let mut samples = self.newest_events(stream).await?;
         samples.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
         samples.truncate(EVENTS.into());
@@ -61,7 +64,15 @@ impl Buses {
             }
             Err(why) => format!("for the newest one, {name} would fail: {why}"),
         }));
+        lines.extend(self.refusal(stream, &selected).map(|why| format!("the target would give an event up: {why}")));
         Ok(lines)
+    }
+
+    /// The first reason for which the target cannot convert one of these events.
+    fn refusal(self: &Arc<Self>, stream: &EventStreamSpec, events: &[&Event]) -> Option<String> {
+        let writer = Writer::new(self, None, stream.durability);
+        let opened = open::target(&writer, &self.view().catalog, &stream.target).ok()?;
+        events.iter().find_map(|event| opened.target.check(event).err()).map(|why| hide_secrets(&opened.secrets, &why))
     }
 
     /// Each with its time.

@@ -91,6 +91,13 @@ pub(crate) fn open_topic(
 }
 
 impl TopicTarget {
+    fn convert(&self, event: &Event) -> Result<Option<Message>, String> {
+        match &self.mirror {
+            Some(own) => self.mirrored(event, own),
+            None => self.message(event).map(Some),
+        }
+    }
+
     /// None if the message has come from this topic.
     fn mirrored(&self, event: &Event, own: &str) -> Result<Option<Message>, String> {
         let message = Mirrored::of(event)?;
@@ -175,6 +182,10 @@ impl Target for TopicTarget {
         test(&self.writer.buses, &self.topic).boxed()
     }
 
+    fn check(&self, event: &Event) -> Result<(), String> {
+        self.convert(event).map(drop)
+    }
+
     fn place(&self) -> String {
         format!("{}/{}", self.topic.instance, self.topic.topic)
     }
@@ -185,11 +196,7 @@ impl Target for TopicTarget {
 
     fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {
         async move {
-            let convert = |event: &Event| match &self.mirror {
-                Some(own) => self.mirrored(event, own),
-                None => self.message(event).map(Some),
-            };
-            let messages = match prepare(events, convert) {
+            let messages = match prepare(events, |event| self.convert(event)) {
                 Ok(messages) => messages,
                 Err(outcomes) => return outcomes,
             };

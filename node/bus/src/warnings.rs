@@ -16,7 +16,7 @@ const OF_RECORDS: [&str; 8] = ["topic", "partition", "offset", "timestamp", "clu
 const NO_NETWORK: &str = "VpcId has no effect: nodes connect from their own network";
 
 /// The annotation in which the EventBridge API keeps what was sent.
-const ANNOTATION: &str = "eventbridge";
+pub const ANNOTATION: &str = "eventbridge";
 /// Its member with the version of the cluster that has stored it.
 pub const VERSION: &str = "Version";
 /// Fields that earlier releases have stored and ignored.

@@ -60,6 +60,14 @@ pub trait Target: Send + Sync {
         Duration::ZERO
     }
 
+    /// Converts an event as a delivery does, where that takes more than the transforms, and sends nothing.
+    ///
+    /// # Errors
+    /// The reason why the event would fail for good.
+    fn check(&self, _event: &Event) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Tries the settings without delivering anything, and says what that has shown.
     fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>>;
 

@@ -107,6 +107,10 @@ impl<P: Protocol> Target for Sessions<P> {
         P::BATCH_SIZE
     }
 
+    fn check(&self, event: &Event) -> Result<(), String> {
+        self.protocol.prepare(event).map(drop)
+    }
+
     fn test(&self) -> BoxFuture<'_, Result<&'static str, Outcome>> {
         async { self.protocol.test(self.protocol.connect().await?).await }.boxed()
     }

@@ -84,8 +84,8 @@ extensions! {
         706 => letters_locked_until: Timestamp,
         /// The last time at which it dropped an event, or found one missing.
         707 => lost_at: Option<Timestamp>,
-        /// Events ahead that an operator has skipped and that become dead letters, each with its id.
-        801 => given_up: Vec<(Skip, String)>,
+        /// Events ahead that an operator has skipped and that become dead letters.
+        801 => given_up: Vec<Stop>,
     }
 }
 

@@ -251,7 +251,7 @@ impl State {
                 !is_passed && !Replay::is_over(&skip.queue, replay.as_ref())
             });
             let is_ahead = |at: &Skip| next(&report.progress, &at.queue) < Some(at.offsets.end);
-            reader.extensions.given_up.retain(|(at, _)| is_ahead(at));
+            reader.extensions.given_up.retain(|skipped| is_ahead(&skipped.at));
             let mut stop = report.stop.clone().filter(|_| report.revision == reader.revision);
             reader.extensions.retrying =
                 stop.take_if(|stop| has_extensions && stop.problem.code == ErrorCode::DeliveryFailed.number());
@@ -279,7 +279,7 @@ impl State {
     pub fn kept_when_skipped(&self, id: &ReaderId) -> Option<&str> {
         let reader = self.readers.get(id).filter(|_| self.cluster_version >= KEEPS_SKIPPED_SINCE)?;
         let (stop, target) = reader.undecided().zip(self.catalog.target_of(id))?;
-        let is_first = reader.extensions.given_up.iter().all(|(at, _)| *at != stop.at);
+        let is_first = reader.extensions.given_up.iter().all(|skipped| skipped.at != stop.at);
         stop.event.as_deref().filter(|_| is_first && target.dead_letters.is_some())
     }
 
@@ -291,9 +291,13 @@ impl State {
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
         self.check_decision(id, at)?;
-        let kept = self.kept_when_skipped(id).map(|event| (at.clone(), event.to_owned()));
+        let is_kept = decision == Decision::Skip && self.kept_when_skipped(id).is_some();
         let reader = self.reader_mut(id)?;
-        if let (Decision::Skip, Some(kept)) = (decision, kept) {
+        if let Some(mut kept) = reader.undecided().filter(|_| is_kept).cloned() {
+            // The cause of a retry is reported with the progress.
+            if let (None, Some(problem)) = (&reader.stop, &reader.progress.problem) {
+                kept.problem.why.clone_from(&problem.why);
+            }
             reader.extensions.given_up.insert(0, kept);
             reader.extensions.given_up.truncate(MAXIMUM_SKIPS);
         } else if decision == Decision::Skip {

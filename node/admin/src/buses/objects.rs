@@ -245,6 +245,20 @@ fn group_to_begin_at<'o>(view: &State, object: &'o Object) -> Option<&'o str> {
     options.group.as_deref().filter(|_| begins)
 }
 
+/// Warns of a consumer group that a source should begin at and that has no offsets, as after a typing error.
+pub(super) async fn unknown_group(site: &AppState, object: &Object) -> Option<String> {
+    let group = group_to_begin_at(&site.context.cluster.view(), object)?;
+    let origin = match object {
+        Object::Source(source) => &source.origin,
+        Object::Stream(stream) => stream.source.origin()?,
+        _ => return None,
+    };
+    let offsets = tokio::time::timeout(ENDS_TIMEOUT, site.context.buses.group_offsets(origin, group)).await;
+    let is_unknown = offsets.ok()?.ok()?.is_empty();
+    is_unknown
+        .then(|| format!("group {group} has no offset in this topic, so the source begins as it would without it"))
+}
+
 /// A command with offsets that were read at the primary of a topic.
 pub(crate) fn at_primary(view: &State, named: Option<&Endpoint>, command: BusCommand) -> Command {
     Command::Bus(match named.map(|named| view.primary_of(named)).filter(|used| Some(used) != named) {

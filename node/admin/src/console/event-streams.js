@@ -1,6 +1,6 @@
 // Event streams: one source and one target of any type.
 
-import { list, mayBuses, names, path } from "./api.js";
+import { get, list, mayBuses, names, path } from "./api.js";
 import { charts } from "./bus-charts.js";
 import { editObject, existingObject, nameField, originFields, patternTest, targetFields } from "./bus-forms.js";
 import { figures, origin, place, testButton, trouble, withWarnings } from "./bus.js";
@@ -13,8 +13,10 @@ import { t } from "./texts.js";
 export default async function show(page) {
   const node = el("div", { class: "view" });
   if (page.name) {
-    put(page.root, heading(page.name), charts(page, to(page)), node);
-    return mayBuses("operator") && showDeadLetters(page, to(page), node);
+    const letters = el("div", { class: "view" });
+    put(page.root, heading(page.name), node, charts(page, to(page)), letters);
+    await page.load(async () => update(node, streamTable([await get(to(page))])), 2);
+    return mayBuses("operator") && showDeadLetters(page, to(page), letters);
   }
   const intro = t("An event stream brings one source to one target, such as a topic to Kafka, HTTP or a database.");
   put(page.root, heading(t("Event streams"), intro, createButton(t("New event stream"), "primary")), node);

@@ -5,6 +5,7 @@
 //! are returned later.
 
 use causeway_api::stream::{CreateStream, PlaceSettings};
+pub(super) use causeway_bus::warnings::ANNOTATION;
 use causeway_core::delivery::{BatchWindow, ErrorsTolerance, RetryPolicy, RetryStrategy};
 use causeway_core::name::Name;
 use causeway_core::rules::{BodyFormat, TransformRules};
@@ -16,9 +17,6 @@ use crate::eventbridge::fault::Fault;
 use crate::eventbridge::instances::topic;
 use crate::eventbridge::model::{Form, RunOptions, Sink, SinkRocketmq, Source, SourceRocketmq};
 use crate::eventbridge::parameters::Parameters;
-
-/// Name of the annotation that contains [`Kept`].
-pub(super) const ANNOTATION: &str = "eventbridge";
 
 /// Number of messages in a batch window if only its time is given: the maximum.
 const MOST_GATHERED: u32 = 10_000;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use causeway_api::bus_event::DeliveryState;
-use causeway_core::bus::{DeadLetters, Skip};
+use causeway_core::bus::{DeadLetters, Skip, Stop};
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -154,16 +154,16 @@ impl Delivery<'_> {
         blame == Blame::System || (blame == Blame::Unknown && would_drop)
     }
 
-    fn why_not_sent<'p>(&self, lane: &Lane, pending: &'p Pending) -> Option<&'p str> {
+    fn why_not_sent(&self, lane: &Lane, pending: &Pending) -> Option<String> {
         match pending {
-            Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. } => Some(why),
-            _ => self.is_skipped(lane, pending).then_some("an operator has skipped it"),
+            Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. } => Some(why.clone()),
+            _ => self.skipped(lane, pending).map(|stop| format!("an operator has skipped it: {}", stop.problem.why)),
         }
     }
 
-    fn is_skipped(&self, lane: &Lane, pending: &Pending) -> bool {
-        self.run.reader.extensions.given_up.iter().any(|(at, id)| {
-            at.offsets.start == pending.offset && at.queue == lane.name && pending.id().as_ref() == Some(id)
+    fn skipped(&self, lane: &Lane, pending: &Pending) -> Option<&Stop> {
+        self.run.reader.extensions.given_up.iter().find(|Stop { at, event, .. }| {
+            at.offsets.start == pending.offset && at.queue == lane.name && pending.id() == *event
         })
     }
 
@@ -171,11 +171,7 @@ impl Delivery<'_> {
     async fn attempt(&self, lane: &Lane, pending: &[Pending]) -> Result<Attempt, Ended> {
         if let Some(why) = pending.first().and_then(|first| self.why_not_sent(lane, first)) {
             self.run.may_send()?;
-            return Ok(Attempt {
-                at: clock::now(),
-                took: Duration::ZERO,
-                outcomes: vec![Outcome::Never(why.to_owned())],
-            });
+            return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::Never(why)] });
         }
         let request = self.run.unless_ended(self.requests.begin()).await?.ok_or(Ended)?;
         let events: Vec<Event> = pending
@@ -203,7 +199,7 @@ impl Delivery<'_> {
         why: &str,
         shown: &mut Shown<'_, '_>,
     ) -> Result<Option<DeliveryState>, Ended> {
-        if self.spec.errors_tolerance == ErrorsTolerance::None && !self.is_skipped(lane, event) {
+        if self.spec.errors_tolerance == ErrorsTolerance::None && self.skipped(lane, event).is_none() {
             return Ok(None);
         }
         let (reader, id) = (&self.run.id, event.event.as_ref().ok().map(Event::id));

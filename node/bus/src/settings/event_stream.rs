@@ -3,8 +3,11 @@
 use causeway_api::bus::PutBus;
 use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
 use causeway_core::about::About;
-use causeway_core::bus::{EventSource, EventStreamSpec, EventStreamSpecExtensions, Origin, TargetSpec, same_key};
+use causeway_core::bus::{
+    EventSource, EventStreamSpec, EventStreamSpecExtensions, Origin, Setting, TargetSpec, same_key,
+};
 use causeway_core::error_code::ErrorCode;
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::topic_name::Access;
@@ -48,6 +51,13 @@ impl Checker<'_> {
         };
         if target.as_ref().is_some_and(|target| target.topics().any(is_read) || is_new_loop(target)) {
             self.refuse("target", "it would write into the topic that it reads: name another one");
+        }
+        let changed = source.as_ref().zip(target.as_ref().filter(|target| kept != Some(target)));
+        if let Some(other) = changed.and_then(|ends| opposite_mirror(self.view, request, ends)) {
+            let why = format!(
+                "event stream {other} mirrors the other way, so records would run in a loop: delete it, or give one a pattern"
+            );
+            self.refuse("target", why);
         }
         if request.desired == DesiredState::Ready && before.is_some_and(|before| before.desired != DesiredState::Ready)
         {
@@ -99,6 +109,28 @@ fn writes_to_kafka_source(source: &EventSource, target: &TargetSpec) -> bool {
     let topic = target.parameters.iter().find(|parameter| same_key(&parameter.key, "topic"));
     target.uses == origin.connection()
         && topic.and_then(|topic| topic.value.as_ref()).is_some_and(|topic| topic.to_string().trim() == kafka.topic)
+}
+
+/// Finds an event stream that mirrors all records back. A mirror between Kafka topics leaves no mark on them.
+fn opposite_mirror<'v>(
+    view: &'v State,
+    request: &PutEventStream,
+    (source, target): (&EventSource, &TargetSpec),
+) -> Option<&'v Name> {
+    let mirrors_all = |pattern: &str, target: &TargetSpec| {
+        let mut settings = target.parameters.iter().filter(|parameter| same_key(&parameter.key, "mirror"));
+        let is_true = |value: &Setting| value.to_string().trim().eq_ignore_ascii_case("true");
+        settings.any(|mirror| mirror.value.as_ref().is_some_and(is_true))
+            && Pattern::compile_for_bus(pattern).is_ok_and(|pattern| pattern.paths().next().is_none())
+    };
+    let is_opposite = |other: &EventStreamSpec| {
+        writes_to_kafka_source(&other.source, target)
+            && writes_to_kafka_source(source, &other.target)
+            && mirrors_all(&other.pattern, &other.target)
+            && mirrors_all(&request.pattern, target)
+    };
+    let mut others = view.catalog.streams.iter().filter(|(name, _)| name.as_str() != request.name);
+    others.find(|(_, other)| is_opposite(&other.spec)).map(|(name, _)| name)
 }
 
 fn shown_source(view: &State, stream: &EventStreamSpec) -> EventSourceSettings {

@@ -133,10 +133,19 @@ fn preview(shop: &mut Shop) {
         (r#"--pattern '{"data":{"tags":["a"]}}'"#, ["pattern: data.tags: no message has this", "selects 0 of 2"]),
         ("--path 'headers=$.data.value'", ["headers: data.value: no message has this", "headers would be empty"]),
         ("", ["selects 2 of 2", r#"body would be "second""#]),
+        ("--group typo", ["selects 2 of 2", "group typo has no offset in this topic"]),
     ] {
         let said = shop.shell(&format!("{create} {options} --dry-run"));
         assert!(sentences.iter().all(|sentence| said.contains(sentence)), "{said}");
     }
+    let said = shop.shell(&format!("{create} --group typo; causeway event-stream delete wrong"));
+    assert!(said.contains("warning: group typo has no offset"), "{said}");
+    let changes = "--type postgresql --set changes=canal --set database=shop --set username=shop";
+    let said = shop.shell(&format!(
+        "causeway event-stream create wrong --rocketmq qingdao/orders {changes} --set address={} --dry-run",
+        web.address()
+    ));
+    assert!(said.contains("would give an event up: it is no change record"), "{said}");
     let said = shop.shell(&format!("{create} --path 'headers=$.data.value'; causeway event-stream show wrong"));
     assert_eq!((said.matches("warning: headers: data.value").count(), web.requests().len()), (2, 0), "{said}");
     shop.shell("causeway event-stream delete wrong");
@@ -154,5 +163,8 @@ fn skip(shop: &mut Shop) {
     assert!(shop.shell("causeway event-stream skip skip").contains("becomes a dead letter"));
     let counts = shop.wait_delivered("skip", 1);
     assert_eq!([&counts["dead_letters"], &counts["dropped"]], [1, 0]);
-    assert!(stored(&shop.cluster, "skipped")[0].text().contains(r#""body":"stuck""#));
+    let letter = stored(&shop.cluster, "skipped").remove(0);
+    assert!(letter.text().contains(r#""body":"stuck""#));
+    let why = letter.property(causeway_core::provenance::REASON_PROPERTY);
+    assert!(why.starts_with("an operator has skipped it: ") && why.contains("503"), "{why}");
 }

@@ -33,6 +33,11 @@ fn both_ways(shop: &Shop, kafka: &Kafka) {
     stream(shop, "bridge", &[order(0)], to_kafka);
     let refusal = shop.refused(&format!("causeway event-stream create loop --kafka kafka/bridge {to_kafka}"));
     assert!(refusal.contains("the topic that it reads"), "{refusal}");
+    shop.shell(&format!("causeway event-stream create there --kafka kafka/short {to_kafka}"));
+    let opposite = to_kafka.replace("bridge", "short");
+    let refusal = shop.refused(&format!("causeway event-stream create loop --kafka kafka/bridge {opposite}"));
+    assert!(refusal.contains("event stream there mirrors the other way"), "{refusal}");
+    shop.shell("causeway event-stream delete there");
     shop.shell(
         "causeway event-stream create back --kafka kafka/bridge --start earliest \
             --type rocketmq --set instance=qingdao --set topic=bridge --set mirror=true
