@@ -451,10 +451,12 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
     }
 
     /// None after a reset. That drops the records of written offsets, which then look like those of consumers. Also
-    /// none once topics have gone to another link: their groups would look new here, and get the wrong home.
+    /// none once topics have gone to another link: their groups would look new here, and get the wrong home. Also none
+    /// after a pause: offsets that were read since then must not reach the target.
     fn same_link<'b>(&self, now: &'b State) -> Option<&'b Link> {
         let (reset_at, spec) = (self.link.extensions.reset_at, &self.link.spec);
-        now.link_by_id(self.link.id).filter(|link| link.extensions.reset_at == reset_at && link.spec.selects_like(spec))
+        let link = now.link_by_id(self.link.id).filter(|link| keeps_groups(link));
+        link.filter(|link| link.extensions.reset_at == reset_at && link.spec.selects_like(spec))
     }
 
     async fn settle(&self, homes: BTreeMap<GroupTopic, Name>, seen: bool) -> Result<(), RequestError> {
