@@ -157,7 +157,7 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
         }
         let mut effects = vec![format!("{id} would be {}", if expected.is_some() { "changed" } else { "created" })];
         effects.extend(hosted::missing_topics(instances, &view, &object).await);
-        effects.extend(warnings::of(&object).into_iter().chain(objects::unknown_group(site, &object).await));
+        effects.extend(warnings::of(&object).into_iter().chain(objects::source_warning(site, &object).await));
         let (tests, preview) = join(targets::test_changed(site, &object), targets::preview(site, who, &object)).await;
         effects.extend(preview);
         let failed_tests = tests.iter().filter(|(failed, _)| *failed).map(|(_, text)| text.clone()).collect();
@@ -165,10 +165,10 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
         return Ok(json(&ObjectPlan { dry_run, effects, failed_tests }));
     }
     objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
-    let unknown_group = objects::unknown_group(site, &object).await;
+    let warning = objects::source_warning(site, &object).await;
     store(site, who, object, expected).await?;
     let mut shown = shown(site, who, &site.bus_view(who), &id)?;
-    shown.warnings.extend(unknown_group);
+    shown.warnings.extend(warning);
     Ok(versioned(if expected.is_some() { StatusCode::OK } else { StatusCode::CREATED }, shown.version, &shown))
 }
 
@@ -230,8 +230,10 @@ async fn decide(
         vec![format!("{reader} {effect} {}", stop.event.map_or_else(offsets, |id| format!("event {id:?}")))];
     let view = site.bus_view(&who);
     view.check_decision(&reader, &at)?;
-    effects
-        .extend(view.kept_when_skipped(&reader).filter(|_| skip).map(|_| "the event becomes a dead letter".to_owned()));
+    effects.extend(skip.then(|| match view.kept_when_skipped(&reader) {
+        Some(_) => "the event becomes a dead letter".to_owned(),
+        None => "skipped events are dropped for good".to_owned(),
+    }));
     if !dry_run {
         let decision = if skip { Decision::Skip } else { Decision::Retry };
         site.change(&who, Command::Bus(BusCommand::Decide { reader, at, decision })).await?;

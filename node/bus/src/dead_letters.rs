@@ -170,7 +170,9 @@ impl Letters {
                 let missing = || {
                     RequestError::new(
                         ErrorCode::NoSuchObject,
-                        format!("there is no open dead letter {id:?}: list them again"),
+                        format!(
+                            "there is no open dead letter {id:?}: list them again, and give the id of a dead letter, not of its event"
+                        ),
                     )
                 };
                 let (name, rest) = id.rsplit_once('/').unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Makes single attempts at a target, and finds the size of batches that it takes in time.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,11 +16,17 @@ const FIRST_SIZE: usize = 16;
 /// Time for which batches do not grow after one was too large.
 const HOLD: Duration = Duration::from_secs(60);
 
+/// After so many attempts in a row with trouble, each further one is followed by a pause. Batches wait by themselves
+/// too, but a backlog has thousands of them.
+const TROUBLES: u32 = 8;
+const TROUBLE_PAUSE: Duration = Duration::from_millis(100);
+
 pub(crate) struct Sender {
     pub(crate) opened: Opened,
     pub(crate) pacer: Pacer,
     /// The size of the next batch, and the time from which it may grow.
     size: Mutex<(usize, Instant)>,
+    troubles: AtomicU32,
 }
 
 impl Sender {
@@ -28,7 +35,7 @@ impl Sender {
         opened.batch_size = opened.batch_size.min(pacer.batch_size());
         // Whoever lets batches wait wants them whole.
         let size = if opened.linger.is_zero() { FIRST_SIZE.min(opened.batch_size) } else { opened.batch_size };
-        Self { size: Mutex::new((size, Instant::now())), opened, pacer }
+        Self { size: Mutex::new((size, Instant::now())), troubles: 0.into(), opened, pacer }
     }
 
     fn size(&self) -> MutexGuard<'_, (usize, Instant)> {
@@ -56,6 +63,11 @@ impl Sender {
             Ok(_) => vec![Outcome::Blocked { code: ErrorCode::Internal, why: "the target gave no outcome".to_owned() }],
             Err(_) => vec![no_answer(*timeout)],
         };
+        if !outcomes.iter().all(Outcome::is_trouble) {
+            self.troubles.store(0, Ordering::Relaxed);
+        } else if self.troubles.fetch_add(1, Ordering::Relaxed) >= TROUBLES {
+            self.pacer.pause(TROUBLE_PAUSE);
+        }
         let ((size, grows_at), took, now) = (&mut *self.size(), began.elapsed(), Instant::now());
         match outcomes.iter().find(|outcome| matches!(outcome, Outcome::Split(_))) {
             Some(split) if events.len() == 1 => {
@@ -105,8 +117,7 @@ mod tests {
         }
     }
 
-    /// The sizes of the first batches.
-    async fn sizes(target: Slow, seconds: u64) -> Vec<usize> {
+    fn sender(target: Slow, seconds: u64) -> (Sender, Event) {
         let opened = Opened {
             target: Box::new(target),
             batch_size: 1_000,
@@ -120,13 +131,32 @@ mod tests {
             timeout: Duration::from_secs(seconds),
             secrets: Vec::new(),
         };
-        let (sender, event, mut sizes) =
-            (Sender::new(opened, None), Event::read(br#"{"id":"1"}"#).unwrap(), Vec::new());
+        (Sender::new(opened, None), Event::read(br#"{"id":"1"}"#).unwrap())
+    }
+
+    /// The sizes of the first batches.
+    async fn sizes(target: Slow, seconds: u64) -> Vec<usize> {
+        let ((sender, event), mut sizes) = (sender(target, seconds), Vec::new());
         while sizes.len() < 6 {
             sizes.push(sender.batch_size());
             sender.send(&vec![event.clone(); sender.batch_size()]).await;
         }
         sizes
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_system_that_keeps_failing_gets_pauses_until_it_takes_an_event() {
+        let (sender, event) = sender(Slow(usize::MAX), 1);
+        let pause_after = async |events| {
+            sender.send(&vec![event.clone(); events]).await;
+            sender.pacer.reserve(1)
+        };
+        // Ten events take longer than the timeout.
+        for _ in 0..TROUBLES {
+            assert_eq!(pause_after(10).await, Duration::ZERO);
+        }
+        assert_eq!(pause_after(10).await, TROUBLE_PAUSE);
+        assert_eq!([pause_after(1).await, pause_after(10).await], [Duration::ZERO; 2]);
     }
 
     #[tokio::test(start_paused = true)]

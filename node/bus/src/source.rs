@@ -11,6 +11,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use causeway_core::bus::{BusSpec, EventStreamSpec, Offsets, Origin, Position, ReadOptions, Skip};
+use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::rules::BodyFormat;
 use causeway_replication::clock;
@@ -131,6 +132,19 @@ impl Buses {
             #[cfg(feature = "kafka")]
             Origin::Kafka(origin) => kafka::ends(self, origin).await,
             _ => Ok(Offsets::new()),
+        }
+    }
+
+    /// True if the topic of a source is known not to exist.
+    pub async fn lacks_topic(&self, origin: &Origin) -> bool {
+        match origin {
+            Origin::Rocketmq(origin) => {
+                let topic = self.view().primary_of(&origin.topic);
+                self.topics.queues(&topic).await.is_err_and(|error| error.code == ErrorCode::TopicMissing)
+            }
+            #[cfg(feature = "kafka")]
+            Origin::Kafka(origin) => kafka::lacks_topic(self, origin).await,
+            _ => false,
         }
     }
 

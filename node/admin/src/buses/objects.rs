@@ -245,18 +245,25 @@ fn group_to_begin_at<'o>(view: &State, object: &'o Object) -> Option<&'o str> {
     options.group.as_deref().filter(|_| begins)
 }
 
-/// Warns of a consumer group that a source should begin at and that has no offsets, as after a typing error.
-pub(super) async fn unknown_group(site: &AppState, object: &Object) -> Option<String> {
-    let group = group_to_begin_at(&site.context.cluster.view(), object)?;
+/// Warns of typing errors in a source: a new one whose topic is missing, or a group to begin at that has no offsets.
+pub(super) async fn source_warning(site: &AppState, object: &Object) -> Option<String> {
+    let (view, buses) = (site.context.cluster.view(), &site.context.buses);
     let origin = match object {
         Object::Source(source) => &source.origin,
         Object::Stream(stream) => stream.source.origin()?,
         _ => return None,
     };
-    let offsets = tokio::time::timeout(ENDS_TIMEOUT, site.context.buses.group_offsets(origin, group)).await;
-    let is_unknown = offsets.ok()?.ok()?.is_empty();
-    is_unknown
-        .then(|| format!("group {group} has no offset in this topic, so the source begins as it would without it"))
+    let find = async {
+        if view.catalog.get(&object.id()).is_none() && buses.lacks_topic(origin).await {
+            return Some("its source topic does not exist, so it waits until that is created".to_owned());
+        }
+        let group = group_to_begin_at(&view, object)?;
+        let is_unknown = buses.group_offsets(origin, group).await.ok()?.is_empty();
+        is_unknown.then(|| {
+            format!("group {group} has no offset in this topic, so only the start position decides where it begins")
+        })
+    };
+    tokio::time::timeout(ENDS_TIMEOUT, find).await.ok()?
 }
 
 /// A command with offsets that were read at the primary of a topic.

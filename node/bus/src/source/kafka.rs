@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use self::offsets::offsets;
-pub(crate) use self::offsets::{ends, group_offsets, newest};
+pub(crate) use self::offsets::{ends, group_offsets, lacks_topic, newest};
 use self::records::Records;
 use super::{Inlet, Made, Outlet};
 use crate::Buses;

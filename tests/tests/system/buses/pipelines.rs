@@ -140,6 +140,8 @@ fn preview(shop: &mut Shop) {
     }
     let said = shop.shell(&format!("{create} --group typo; causeway event-stream delete wrong"));
     assert!(said.contains("warning: group typo has no offset"), "{said}");
+    let said = shop.shell(&format!("{}; causeway event-stream delete wrong", create.replace("/orders", "/typo")));
+    assert!(said.contains("warning: its source topic does not exist"), "{said}");
     let changes = "--type postgresql --set changes=canal --set database=shop --set username=shop";
     let said = shop.shell(&format!(
         "causeway event-stream create wrong --rocketmq qingdao/orders {changes} --set address={} --dry-run",

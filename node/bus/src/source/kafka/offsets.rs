@@ -53,6 +53,11 @@ pub(crate) async fn ends(buses: &Buses, origin: &KafkaSource) -> Result<Offsets,
     }
 }
 
+pub(crate) async fn lacks_topic(buses: &Buses, origin: &KafkaSource) -> bool {
+    let Ok(cluster) = cluster_of(buses, origin) else { return false };
+    matches!(request(cluster.find(&origin.topic)).await, Ok(None))
+}
+
 pub(crate) async fn group_offsets(buses: &Buses, origin: &KafkaSource, group: &str) -> Result<Offsets, RequestError> {
     let cluster = cluster_of(buses, origin)?;
     let Some(topic) = request(cluster.find(&origin.topic)).await? else { return Ok(Offsets::new()) };
