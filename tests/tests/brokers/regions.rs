@@ -120,20 +120,18 @@ fn a_node_beside_the_primary_keeps_an_idle_line_free_and_is_not_needed() {
     estate.traffic.run(Content::Json, 100, 6);
     estate.copy(0);
     let crossed = estate.regions.count(|| estate.traffic.run(Content::Json, 50, 12));
-    assert!(crossed.by_server["brokers"] < 30_000.0, "the standby is read from afar: {crossed:.0?}");
+    println!("with traffic: {crossed:.0?}");
+    // Copies that are read back would be more than their bodies.
+    assert!(crossed.by_server["brokers"] < 50.0 * BODY as f64, "the standby is read from afar: {crossed:.0?}");
     estate.regions.members.kill9(2);
     estate.copy(6);
     estate.send_late();
 }
 
 #[test]
-fn ten_links_with_a_node_beside_the_primary_cost_little_more_than_one() {
-    Estate::rehearse(THREE_NODES, 10, 60.0);
-}
-
-#[test]
-fn without_a_node_nearby_copies_do_not_cross_again_and_a_late_message_does() {
-    let mut estate = Estate::rehearse(ONE_NODE, 1, 60.0);
+fn without_a_node_nearby_ten_links_share_their_requests_and_only_late_messages_cross_again() {
+    // Two tables a second for each link would be 500.
+    let mut estate = Estate::rehearse(ONE_NODE, 10, 80.0);
     let read_back =
         |estate: &Estate| ["read_bytes", "looped_messages"].map(|metric| estate.of_streams(metric, PRIMARY));
     let [bytes, looped] = read_back(&estate);
@@ -150,14 +148,18 @@ fn without_a_node_nearby_copies_do_not_cross_again_and_a_late_message_does() {
     estate.send_late();
 }
 
-#[test]
-fn ten_links_without_a_node_nearby_share_their_requests() {
-    // Two tables a second for each link would be 500.
-    Estate::rehearse(ONE_NODE, 10, 80.0);
-}
-
 mod soak {
     use super::*;
+
+    #[test]
+    fn one_link_without_a_node_nearby_asks_only_for_changes() {
+        Estate::rehearse(ONE_NODE, 1, 60.0).send_late();
+    }
+
+    #[test]
+    fn ten_links_with_a_node_beside_the_primary_cost_little_more_than_one() {
+        Estate::rehearse(THREE_NODES, 10, 60.0);
+    }
 
     #[test]
     fn the_roll_call_of_a_thousand_far_topics_names_the_half_that_does_not_arrive() {
