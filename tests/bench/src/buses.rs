@@ -23,6 +23,13 @@ const PUBLISHERS: u64 = 8;
 const LATENCY_RATE: u64 = 1_000;
 const LATENCY_SECONDS: u64 = 15;
 
+/// From a put to the webhook, in microseconds.
+struct Delays {
+    all: Latency,
+    /// Without the first second, in which the node opens and verifies its connections to the broker.
+    warm: Latency,
+}
+
 #[derive(Debug, Args)]
 pub(super) struct Options {
     /// Events to each target; the runs into the bus have more or fewer, by their speed
@@ -62,12 +69,13 @@ pub(super) fn run(options: &Options) -> String {
         bytes: usize::try_from(bytes).unwrap(),
     };
     if options.other.is_some() {
-        let mut table = Table::new(&["build", "round", "median, µs", "99th percentile, µs"]);
+        let mut table = Table::new(&["build", "round", "median, µs", "99th percentile, µs", "after the first second"]);
         for (round, (name, binary)) in
             (0..=rounds).flat_map(|round| [("other", &options.other), ("this", &None)].map(|build| (round, build)))
         {
-            let Latency { p50, p99, .. } = stage.latency(&format!("{name}-{round}"), binary.clone());
-            table.row(&[name.to_owned(), round.to_string(), p50.to_string(), p99.to_string()]);
+            let Delays { all, warm } = stage.latency(&format!("{name}-{round}"), binary.clone());
+            let [p50, p99, warm] = [all.p50, all.p99, warm.p99].map(|figure| figure.to_string());
+            table.row(&[name.to_owned(), round.to_string(), p50, p99, warm]);
         }
         return table.text().to_owned();
     }
@@ -83,9 +91,9 @@ pub(super) fn run(options: &Options) -> String {
         let (rate, cpu) = (figure(row, |cost| cost.rate), figure(row, |cost| cost.cpu_per_million));
         table.row(&[name.clone(), rounded(rate), if cpu > 0.0 { rounded(cpu) } else { String::new() }]);
     }
-    let middle = |of: fn(&Latency) -> i64| median(latencies.iter().map(|round| of(round) as f64)) as i64;
-    let (p50, p99) = (middle(|round| round.p50), middle(|round| round.p99));
-    let worst = latencies.iter().map(|round| round.p99).max().unwrap_or_default();
+    let middle = |of: fn(&Delays) -> i64| median(latencies.iter().map(|round| of(round) as f64)) as i64;
+    let (p50, p99) = (middle(|round| round.all.p50), middle(|round| round.all.p99));
+    let worst = latencies.iter().map(|round| round.all.p99).max().unwrap_or_default();
     let milliseconds = |micros: i64| format!("{:.1} ms", micros as f64 / 1e3);
     let conditions = format!(
         "{} events to each target, of {bytes} bytes, from {PUBLISHERS} publishers; median of {rounds} rounds. One node, one RocketMQ 5.5.0 \
@@ -96,13 +104,14 @@ pub(super) fn run(options: &Options) -> String {
     );
     format!(
         "{}{}\nFrom the start of a put to the arrival at a webhook, at {} single events a second: median {}, 99th \
-         percentile {} (in the worst round {}).\n",
+         percentile {} (in the worst round {}). Without the first second of a new node, the 99th percentile is {}.\n",
         section("Event buses", &conditions),
         table.text(),
         grouped(LATENCY_RATE),
         milliseconds(p50),
         milliseconds(p99),
         milliseconds(worst),
+        milliseconds(middle(|round| round.warm.p99)),
     )
 }
 
@@ -204,8 +213,8 @@ impl Stage {
         scope(|scope| (0..PUBLISHERS).for_each(|_| drop(scope.spawn(publish))));
     }
 
-    /// In microseconds, from the time at which each event is due: a slow answer does not hide the events behind it.
-    fn latency(&self, bus: &str, binary: Option<PathBuf>) -> Latency {
+    /// Counts from the time at which each event is due: a slow answer does not hide the events behind it.
+    fn latency(&self, bus: &str, binary: Option<PathBuf>) -> Delays {
         let arrivals = Arc::<Mutex<Vec<(u64, Instant)>>>::default();
         let kept = Arc::clone(&arrivals);
         let web = Web::forgetful(move |request| {
@@ -231,7 +240,9 @@ impl Stage {
         scope(|scope| (0..PUBLISHERS).for_each(|first| drop(scope.spawn(move || publish(first)))));
         wait_status(&node, "http", "all events", |status| status["counts"]["delivered"] == events);
         let delay = |(number, at): &(u64, Instant)| i64::try_from(at.duration_since(due(*number)).as_micros()).unwrap();
-        Latency::of(arrivals.lock().unwrap().iter().map(delay).collect())
+        let arrivals = arrivals.lock().unwrap();
+        let from = |first| Latency::of(arrivals.iter().filter(|(number, _)| *number >= first).map(delay).collect());
+        Delays { all: from(0), warm: from(LATENCY_RATE) }
     }
 }
 
