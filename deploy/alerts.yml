@@ -84,7 +84,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "messages that a failover of {{ $labels.link }} left behind wait for a decision"
-          description: "causeway link divergence {{ $labels.link }} lists them. Decide before retention removes them."
+          description: "causeway link stranded {{ $labels.link }} lists them. Decide before retention removes them."
 
       - alert: CausewayLinkLeftBehind
         expr: sum by (link) (max by (link, kind, state) (causeway_link_roll_call_applications{state=~"stayed|silent"})) > 0
@@ -138,7 +138,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "messages of {{ $labels.stream }} could not be copied and wait to be replayed"
-          description: "causeway stream failures {{ $labels.stream }} names them with the reason; causeway stream replay {{ $labels.stream }} tries them again."
+          description: "causeway stream dead-letters {{ $labels.stream }} names them with the reason; causeway stream replay {{ $labels.stream }} tries them again."
 
       - alert: CausewayCopiesDoubled
         expr: sum by (node, stream) (increase(causeway_zombie_writes_total[10m])) > 0 or sum by (node, stream) (increase(causeway_stream_differences_total{kind="doubled"}[10m])) > 0

@@ -122,7 +122,7 @@ def streams():
         chart("Messages left out", "ops", "Read and not copied.", total("filtered", "stream_filtered_messages"),
               total("passed the target before", "stream_looped_messages"),
               total("dead letters", "stream_dead_letters")),
-        chart("Parked messages", "short", f"causeway stream failures STREAM names them. {ten}",
+        chart("Parked messages", "short", f"causeway stream dead-letters STREAM names them. {ten}",
               gauge("max", "stream_parked_messages")),
         chart("Verification", "ops", "Messages that were compared with their copies.",
               total("compared", "stream_verified_messages"), total("differ", "stream_differences")),

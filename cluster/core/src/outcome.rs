@@ -251,7 +251,7 @@ pub enum SwitchRefusal {
     #[error("is already being switched: wait until that is complete, or end it with `causeway link abort`")]
     InProgress,
     /// Messages that exist only at the lost instance need a decision.
-    #[error("needs a decision about messages that only the lost instance has: see `causeway link divergence`")]
+    #[error("needs a decision about messages that only the lost instance has: see `causeway link stranded`")]
     DecisionPending,
     /// There is no operation to abort.
     #[error("is not being switched")]

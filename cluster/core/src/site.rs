@@ -207,7 +207,7 @@ pub enum MoveAction {
 pub enum Obstacle {
     #[error("link {link} {why}")]
     Refused { link: Name, why: SwitchRefusal },
-    #[error("what only {standby} has waits for your decision: causeway link divergence {link}")]
+    #[error("what only {standby} has waits for your decision: causeway link stranded {link}")]
     Undecided { link: Name, standby: Name },
     #[error("stream {0} is paused: causeway stream resume {0}")]
     StreamPaused(Name),

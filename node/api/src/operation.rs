@@ -96,7 +96,7 @@ impl UnfinishedView {
         };
         let (name, why) = (&link.spec.name, Vec::from_iter([stopped].into_iter().chain(waits_for)).join(": "));
         let advice = match cause {
-            _ if link.undecided => format!("causeway link divergence {name}"),
+            _ if link.undecided => format!("causeway link stranded {name}"),
             StopCause::Deadline => {
                 format!("remove the cause or raise --deadline-seconds, then: causeway link switchover {name} --to {to}")
             }

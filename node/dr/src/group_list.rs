@@ -292,7 +292,7 @@ fn shown(
         let (standby, messages) = (link.standby(), counted(stranded, "message"));
         format!(
             "only {standby} still has {messages} of its backlog: consume them there before the group moves; if it has \
-             moved: causeway link follow-group {} {name}",
+             moved: causeway link resync-group {} {name}",
             link.spec.name
         )
     });
@@ -301,7 +301,7 @@ fn shown(
         let (standby, messages) = (link.standby(), counted(ahead, "message"));
         format!(
             "its offsets at the primary are past {messages} of its backlog at {standby}: consume them there before the \
-             group moves; if it has moved: causeway link follow-group {} {name}",
+             group moves; if it has moved: causeway link resync-group {} {name}",
             link.spec.name
         )
     });

@@ -198,7 +198,7 @@ pub async fn look_with(
             if is_group && !ends.target.is_managed() {
                 (found.at_standby, found.why) = (NOT_NAMED.to_owned(), "it gets no offsets there".to_owned());
                 found.remedy = Remedy::ByHand(format!(
-                    "create it at {standby}, and name it: causeway instance change {standby} --group {}",
+                    "create it at {standby}, and name it: causeway instance update {standby} --group {}",
                     found.setting.of
                 ));
             }

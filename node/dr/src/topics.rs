@@ -235,7 +235,7 @@ fn select(
         }
         if target.named_only().is_some_and(|hosted| !hosted.topics.contains(&mapped)) {
             let at = &target.name;
-            let why = format!("create it at {at}, and name it: causeway instance change {at} --topic {mapped}");
+            let why = format!("create it at {at}, and name it: causeway instance update {at} --topic {mapped}");
             found.unfit.insert(topic, why);
             continue;
         }

@@ -143,14 +143,14 @@ pub enum Error {
     NotChanged(String),
     /// The settings of a hosted instance lack a topic or group.
     #[error(
-        "the hosted instance does not name {0}: create it there, and name it with `causeway instance change INSTANCE \
+        "the hosted instance does not name {0}: create it there, and name it with `causeway instance update INSTANCE \
          --topic TOPIC --group GROUP`"
     )]
     NotNamed(String),
     /// The broker does not have the group that this client pulls with.
     #[error(
         "consumer group {0} does not exist: create it, or name another group for Causeway with `causeway instance \
-         change INSTANCE --own-group GROUP`"
+         update INSTANCE --own-group GROUP`"
     )]
     OwnGroupMissing(String),
     /// The route says that the topic, or the whole broker, accepts no messages.

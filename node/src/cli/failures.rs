@@ -1,4 +1,4 @@
-//! `causeway stream failures` and `replay`: messages that could not be copied.
+//! `causeway stream dead-letters` and `replay`: messages that could not be copied.
 
 use causeway_api::failure::{FailureList, ReplayAnswer, ReplayRequest, StillFailing};
 use causeway_core::format::{counted, time};
@@ -89,7 +89,7 @@ pub fn replay(session: &mut Session, name: &str, give_up_failing: bool) -> Resul
         session.screen.line(format!("  {} {}: {}", failing.source, failing.offset, failing.reason));
     }
     if exit == Exit::Failed {
-        session.screen.line("they stay on the list; --give-up-failing takes them off");
+        session.screen.line("they stay on the list; --discard-failing takes them off");
     }
     Ok(exit)
 }

@@ -40,7 +40,7 @@ const MAXIMUM_SECRET_BYTES: u64 = 4 * 1024;
 pub fn execute(session: &mut Session, command: InstanceCommand) -> Result<Exit, Failure> {
     match command {
         InstanceCommand::Add(add) => self::add(session, *add, &mut std::io::stdin().lock()),
-        InstanceCommand::Change(change) => instance_change::execute(session, *change, &mut std::io::stdin().lock()),
+        InstanceCommand::Update(change) => instance_change::execute(session, *change, &mut std::io::stdin().lock()),
         InstanceCommand::List => list(session),
         InstanceCommand::Show { name } => show(session, &name),
         InstanceCommand::Test { name, topic, round_trip } => test(session, &name, topic.as_deref(), round_trip),
@@ -64,7 +64,7 @@ pub fn execute(session: &mut Session, command: InstanceCommand) -> Result<Exit, 
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
         }
-        InstanceCommand::Remove { name, change } => {
+        InstanceCommand::Delete { name, change } => {
             let path = format!("/v1/instances/{}{}", segment(&name), query(change.dry_run));
             let answer = session.api.delete(&path)?;
             effects(session, &answer)
@@ -114,7 +114,7 @@ fn add(session: &mut Session, add: AddInstance, input: &mut dyn BufRead) -> Resu
     let body = CreateInstance { name: add.name, region: add.region, identity: add.identity, rocketmq };
     let answer = session.api.post(&format!("/v1/instances{}", query(add.change.dry_run)), Some(&body));
     let answer = answer.map_err(|failure| {
-        let change = || format!("change it with: causeway instance change {}", body.name);
+        let change = || format!("change it with: causeway instance update {}", body.name);
         if failure.has(ErrorCode::NameTaken) { failure.advise(change()) } else { failure }
     })?;
     if add.change.dry_run {
@@ -129,7 +129,7 @@ fn add(session: &mut Session, add: AddInstance, input: &mut dyn BufRead) -> Resu
     if let Some(other) = same_cluster(session, &instance) {
         session.screen.line(format!(
             "  instance {other} has the same name servers: one cluster has two names now; if that is a mistake: causeway \
-             instance remove {}",
+             instance delete {}",
             instance.name
         ));
     }
@@ -432,9 +432,9 @@ mod tests {
         let command = ["instance", "add", "qd", "--region", "r", "--name-server", "h:1"];
         let (exit, _, err, _) = run_against(vec![(409, error(ErrorCode::NameTaken, "qd exists already"))], &command);
         assert_eq!(exit, Exit::Conflict);
-        assert!(err.ends_with("\n  -> change it with: causeway instance change qd\n"), "{err}");
+        assert!(err.ends_with("\n  -> change it with: causeway instance update qd\n"), "{err}");
         let (_, _, err, _) = run_against(vec![(400, error(ErrorCode::InvalidRequest, "no region"))], &command);
-        assert!(!err.contains("instance change"), "{err}");
+        assert!(!err.contains("instance update"), "{err}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `causeway instance change`: changes the given settings and keeps the others. The request contains the version that
+//! `causeway instance update`: changes the given settings and keeps the others. The request contains the version that
 //! was read.
 
 use std::io::BufRead;
@@ -139,8 +139,8 @@ mod tests {
             "rocketmq": { "name_servers": ["h:1"] },
         });
         view["rocketmq"].as_object_mut().unwrap().extend(registered.as_object().unwrap().clone());
-        let words = [&["causeway", "instance", "change", "qd"], typed].concat();
-        let Command::Instance(InstanceCommand::Change(change)) = Arguments::try_parse_from(words).unwrap().command
+        let words = [&["causeway", "instance", "update", "qd"], typed].concat();
+        let Command::Instance(InstanceCommand::Update(change)) = Arguments::try_parse_from(words).unwrap().command
         else {
             panic!("another command")
         };

@@ -48,7 +48,7 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         LinkCommand::Moves { name, wait } => link_moves::execute(session, &name, wait),
         LinkCommand::TranslateOffsets { name, from, offsets } => link_offsets::execute(session, &name, from, offsets),
         LinkCommand::Readiness { name } => readiness::execute(session, &name),
-        LinkCommand::FollowGroup { name, group, change } => {
+        LinkCommand::ResyncGroup { name, group, change } => {
             let path = format!("{}/groups/{}:follow{}", path(&name), segment(&group), query(change.dry_run));
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
@@ -82,13 +82,13 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
             let parts = format!("to={}&force={force}", segment(&to));
             link_operation::begin(session, &name, ("failover", &parts), change.dry_run, !no_wait)
         }
-        LinkCommand::Divergence { name, copy, drop, change } if copy || drop => {
+        LinkCommand::Stranded { name, copy, drop, change } if copy || drop => {
             let decision = if copy { "copy" } else { "drop" };
             let path = format!("{}/divergence:{decision}{}", path(&name), query(change.dry_run));
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
         }
-        LinkCommand::Divergence { name, .. } => link_operation::divergence(session, &name),
+        LinkCommand::Stranded { name, .. } => link_operation::divergence(session, &name),
         LinkCommand::Drill(command) => link_drill::execute(session, command),
         LinkCommand::Refill { name, force, change } => {
             let force = if force { "&force=true" } else { "" };

@@ -102,7 +102,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     rows.extend(figures.cross_region_bytes_per_second.as_ref().map(|rates| ("bandwidth", bandwidth(rates))));
     if link.undecided {
         let other = if link.primary == link.source { &link.target } else { &link.source };
-        let decide = format!("causeway link divergence {}", link.name);
+        let decide = format!("causeway link stranded {}", link.name);
         rows.push(("undecided", format!("messages that only {other} has since a failover; action needed: {decide}")));
     }
     rows.extend(link.operation.as_ref().map(|operation| ("operation", link_operation::line(operation))));

@@ -43,10 +43,10 @@ pub fn execute(session: &mut Session, command: NetworkCommand) -> Result<Exit, F
                 return effects(session, &answer);
             }
             let name = &body.name;
-            let next = format!("  an instance takes it with: causeway instance change INSTANCE --network {name}");
+            let next = format!("  an instance takes it with: causeway instance update INSTANCE --network {name}");
             done(session, &answer, format!("network {name} is there\n{next}"))
         }
-        NetworkCommand::Change { name, settings, removals, change } => {
+        NetworkCommand::Update { name, settings, removals, change } => {
             if settings == NetworkArguments::default() && removals == NetworkRemovals::default() {
                 return Err(Failure::usage("say what changes, for example --path socks5://HOST:PORT"));
             }
@@ -65,7 +65,7 @@ pub fn execute(session: &mut Session, command: NetworkCommand) -> Result<Exit, F
         }
         NetworkCommand::List => list(session),
         NetworkCommand::Show { name } => show(session, &name),
-        NetworkCommand::Remove { name, change } => {
+        NetworkCommand::Delete { name, change } => {
             let answer = session.api.delete(&format!("{}{}", path(&name), query(change.dry_run)))?;
             effects(session, &answer)
         }
@@ -282,7 +282,7 @@ mod tests {
 
     fn change(typed: &[&str]) -> (Exit, String, String, Value) {
         let after = network(|network| network["version"] = json!(4));
-        let command = [&["network", "change", "office"], typed].concat();
+        let command = [&["network", "update", "office"], typed].concat();
         let (exit, out, err, sent) = run_against(vec![(200, network(|_| ())), (200, after)], &command);
         let body = sent.rsplit("\r\n\r\n").next().and_then(|body| serde_json::from_str(body).ok());
         (exit, out, err, body.unwrap_or_default())
@@ -318,7 +318,7 @@ mod tests {
     #[test]
     fn a_change_that_holds_already_is_no_failure() {
         let answers = vec![(200, network(|_| ())), (200, network(|_| ()))];
-        let (exit, out, ..) = run_against(answers, &["network", "change", "office", "--alias", "vsw-1"]);
+        let (exit, out, ..) = run_against(answers, &["network", "update", "office", "--alias", "vsw-1"]);
         assert_eq!((exit, out.as_str()), (Exit::Done, "network office is like that already\n"));
     }
 
@@ -339,7 +339,7 @@ mod tests {
             assert!(exit == Exit::Usage && err.contains(reported) && !err.contains("s3cret"), "{typed:?}: {err}");
         }
         let by_region = network(|network| network["paths"][0]["region"] = json!("hohhot"));
-        let command = ["network", "change", "office", "--path", "direct"];
+        let command = ["network", "update", "office", "--path", "direct"];
         let (exit, _, err, _) = run_against(vec![(200, by_region)], &command);
         assert!(exit == Exit::Usage && err.contains("said in a file only"), "{err}");
     }

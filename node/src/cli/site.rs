@@ -52,7 +52,7 @@ pub fn execute(session: &mut Session, command: SiteCommand) -> Result<Exit, Fail
         // Cancelled links are what was asked for.
         SiteCommand::Abort { name, followed } => operation::decide(session, &name, "abort?", &followed)
             .map(|exit| if exit == Exit::Failed { Exit::Done } else { exit }),
-        SiteCommand::Divergence { name, copy, change } => divergence(session, &name, copy, change.dry_run),
+        SiteCommand::Stranded { name, copy, change } => divergence(session, &name, copy, change.dry_run),
         SiteCommand::Drill(command) => drill::execute(session, command),
         SiteCommand::Delete { name, change } => {
             let answer = session.api.delete(&format!("{}{}", path(&name), query(change.dry_run)))?;
@@ -162,7 +162,7 @@ fn divergence(session: &mut Session, name: &str, copy: bool, dry_run: bool) -> R
     } else if undecided.is_empty() {
         session.screen.line(format!("no link of site {name} waits for a decision"));
     } else if !copy {
-        session.screen.line(format!("copy all of it: causeway site divergence {name} --copy"));
+        session.screen.line(format!("copy all of it: causeway site stranded {name} --copy"));
     }
     Ok(Exit::Done)
 }

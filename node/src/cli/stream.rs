@@ -43,7 +43,7 @@ pub fn execute(session: &mut Session, command: StreamCommand) -> Result<Exit, Fa
         StreamCommand::Preview(arguments) => preview::show(session, *arguments),
         StreamCommand::Verify { name, full: true, whole, .. } => verify_whole::stream(session, &name, &whole),
         StreamCommand::Verify { name, messages, .. } => verify::execute(session, &name, messages),
-        StreamCommand::Failures { name } => failures::show(session, &name),
+        StreamCommand::DeadLetters { name } => failures::show(session, &name),
         StreamCommand::Replay { name, give_up_failing } => failures::replay(session, &name, give_up_failing),
         StreamCommand::RetireQueues(arguments) => retired_queues::execute(session, &arguments),
         StreamCommand::Pause { name, change, wait } => set(session, &name, "pause", change, wait, Goal::Paused),

@@ -293,7 +293,7 @@ fn a_change_of_an_instance_keeps_what_was_not_typed_and_names_the_version_that_w
                       "tls": { "certificate_authority_file": "/ca", "server_name": "mq" } },
     })
     .to_string();
-    let command = ["instance", "change", "qd", "--secret", "env:SK", "--tls-ca-file", "/new"];
+    let command = ["instance", "update", "qd", "--secret", "env:SK", "--tls-ca-file", "/new"];
     let (exit, out, _, sent) = run_against(vec![(200, view.clone()), (200, view)], &command);
     assert_eq!(exit, Exit::Done);
     assert!(out.contains("instance qd is changed"), "{out}");
@@ -306,7 +306,7 @@ fn a_change_of_an_instance_keeps_what_was_not_typed_and_names_the_version_that_w
     });
     assert_eq!(body, json!({ "name": "qd", "region": "r", "rocketmq": rocketmq }));
     let (screen, _, err) = captured(100);
-    assert_eq!(execute(["causeway", "instance", "change", "qd"].map(OsString::from), screen), Exit::Usage);
+    assert_eq!(execute(["causeway", "instance", "update", "qd"].map(OsString::from), screen), Exit::Usage);
     assert!(err.text().contains("say what changes"), "{}", err.text());
 }
 

@@ -20,7 +20,7 @@ use crate::cli::table::{Column, Table, Tone};
 pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Failure> {
     match command {
         UserCommand::List => list(session),
-        UserCommand::Who => {
+        UserCommand::Whoami => {
             let answer = session.api.get("/v1/identity")?;
             let who: IdentityView = session.api.read(&answer)?;
             let of = if who.sees_everything { "everything" } else { "some streams or topics only" };

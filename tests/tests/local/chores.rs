@@ -157,7 +157,7 @@ fn follow_group_counts_the_messages_that_it_passes() {
     wait(&world.node, "/v1/links/dr/groups", "the new home", |groups| groups["items"][0]["home"] == "ht");
     world.estate.consume_from(0);
     wait(&world.node, "/v1/links/dr/groups", "the lag", |groups| groups["items"][0]["repeated_messages"] == 9);
-    let plan = world.run("link follow-group dr readers-0 --dry-run");
+    let plan = world.run("link resync-group dr readers-0 --dry-run");
     assert!(plan.contains("that passes 9 messages of ht"), "{plan}");
 }
 

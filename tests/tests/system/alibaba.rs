@@ -74,7 +74,7 @@ fn an_instance_of_5_0_gets_its_topics_and_groups_and_is_used_without_its_api() {
     let mut api = Management::start(&fixture, None, [CLOSED.to_owned(), endpoint.clone()]);
     let mut ledger = Ledger::default();
     ledger.consume(&own, (SOURCE, GROUP), Some(70));
-    run(&fixture, "instance remove target", true);
+    run(&fixture, "instance delete target", true);
 
     let add = |id, secret, options| format!("{} {options}", add(&fixture, &api, id, secret));
     has(&run(&fixture, &add(ID_OF_5, "wrong", ""), false), &["SignatureDoesNotMatch", "AccessKey of the cloud"]);
@@ -110,7 +110,7 @@ fn an_instance_of_5_0_gets_its_topics_and_groups_and_is_used_without_its_api() {
     ledger.expect_each_once(240);
     wait_messages(&fixture.source, SOURCE, 2, 240);
     // Its clients start anew, and know no list.
-    run(&fixture, "instance change cloud --own-group GID_causeway --group GID_billing", true);
+    run(&fixture, "instance update cloud --own-group GID_causeway --group GID_billing", true);
     java::send(&hosted, SOURCE, &messages(240..260));
     wait_messages(&fixture.source, SOURCE, 2, 260);
 }
@@ -139,7 +139,7 @@ fn an_instance_of_4_0_is_closed_when_its_applications_leave() {
     wait_messages(&fixture.source, SOURCE, 2, 240);
     wait_synced(&fixture, GROUP);
     // Its clients start anew, and the API does not tell the topics of the idle group.
-    run(&fixture, &format!("instance change cloud --alibaba-instance {NAMESPACE}"), true);
+    run(&fixture, &format!("instance update cloud --alibaba-instance {NAMESPACE}"), true);
     has(&run(&fixture, "migration assess cloud source", true), &[GROUP]);
 
     run(&fixture, "link switchover dr --to source --route-seconds 0", true);

@@ -14,7 +14,7 @@ fn the_sdks_for_python_and_java_work_with_another_endpoint_and_credentials() {
     let mut fixture = Fixture::new(Version::V4_9_7, Version::V5_5_0);
     fixture.run(&["user", "create", "sdk", "--role", "operator"]);
     fixture.run(&["network", "add", "vpc-sdk", "--alias", "vsw-sdk", "--alias", "sg-sdk"]);
-    fixture.run(&["instance", "change", "source", "--network", "vpc-sdk"]);
+    fixture.run(&["instance", "update", "source", "--network", "vpc-sdk"]);
     let key: Value = serde_json::from_str(&fixture.run(&["user", "key", "create", "sdk", "-o", "json"])).unwrap();
     let part = |name: &str| key[name].as_str().unwrap();
     let (id, secret) = (part("access_key_id"), part("access_key_secret"));

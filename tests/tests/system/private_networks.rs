@@ -205,13 +205,13 @@ fn clusters_behind_proxies_are_copied_while_paths_are_forbidden_cut_and_lost() {
     });
     scene.wait_copies("the beginning");
 
-    scene.causeway(&["network", "change", "hohhot", "--no-allow", &broker]);
+    scene.causeway(&["network", "update", "hohhot", "--no-allow", &broker]);
     let why = scene.wait_blocked("CWY-0310");
     let expected = format!("network hohhot allows no connection to {broker}, only to {names}");
     assert!(why.contains(&expected), "{why}");
     let records = scene.wait_refusals();
     assert!(records.len() == 1 && records[0].to_string().contains(&broker), "{records:#?}");
-    scene.causeway(&["network", "change", "hohhot", "--allow", &broker]);
+    scene.causeway(&["network", "update", "hohhot", "--allow", &broker]);
     scene.wait_copies("the way was allowed again");
 
     entrance.kill();

@@ -213,7 +213,7 @@ fn a_group_needs_all_of_a_queue_in_which_it_has_no_offset_yet() {
     would_skip(0);
     target.commit("billing", 10);
     would_skip(10);
-    pair.run("link follow-group dr billing");
+    pair.run("link resync-group dr billing");
     would_skip(0);
     expire(&pair.target, 30);
     would_skip(30);

@@ -23,7 +23,7 @@ fn a_new_group_that_lags_gets_its_offset_on_a_switched_link() {
     }
     target.commit("at-20", 30);
     becomes(&Some((10, 0)), || skipped_and_repeated(&pair.node, "at-20"));
-    pair.run("link follow-group dr at-20");
+    pair.run("link resync-group dr at-20");
     target.wait_committed("at-20", 20);
 }
 

@@ -60,12 +60,12 @@ fn a_trial_consumer_at_the_standby_stops_a_switchover_in_either_direction() {
         plan.0 == 0 && plan.1.starts_with("it would be refused problem: group readers-0 would skip 30"),
         "{plan:?}"
     );
-    expect(&pair, SWITCHOVER, 5, "causeway link follow-group dr readers-0");
+    expect(&pair, SWITCHOVER, 5, "causeway link resync-group dr readers-0");
     expect(&pair, &format!("{SWITCHOVER} --force --accept-skipped 29"), 5, "--accept-skipped 30");
     expect(&pair, "link failover dr --to target --force --dry-run", 0, "warning: group readers-0 would skip 30");
     assert!(pair.node.get(LINK)["operation"].is_null());
 
-    pair.run("link follow-group dr readers-0");
+    pair.run("link resync-group dr readers-0");
     wait_skipped(&pair, 0);
     pair.run(SWITCHOVER);
     expect(&pair, "link list", 0, " target source ");
@@ -102,8 +102,8 @@ fn a_group_without_offsets_at_the_primary_skips_only_if_it_has_run_there() {
 
     pair.source.stub.store().create_topic(&format!("%RETRY%{}", group(0)), 1);
     wait_skipped(&pair, 3);
-    expect(&pair, SWITCHOVER, 5, "causeway link follow-group dr readers-0");
-    pair.run("link follow-group dr readers-0");
+    expect(&pair, SWITCHOVER, 5, "causeway link resync-group dr readers-0");
+    pair.run("link resync-group dr readers-0");
     wait_skipped(&pair, 0);
 }
 

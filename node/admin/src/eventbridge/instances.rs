@@ -221,7 +221,7 @@ impl End {
             if !registered.is_some_and(|registered| registered.as_bytes().ct_eq(value.as_bytes()).into()) {
                 let why = format!(
                     "instance {name} is registered with others: leave it out, or change them with: causeway instance \
-                     change {name}"
+                     update {name}"
                 );
                 return Err(self.fault(member, &why));
             }

@@ -60,7 +60,7 @@ pub(super) fn expect_network(
     }
     let by = network.as_ref().map_or("no network".to_owned(), |network| format!("network {network}"));
     let why = format!(
-        "instance {name} is reached by {by}: leave it out, or change that with causeway instance change {name} --network \
+        "instance {name} is reached by {by}: leave it out, or change that with causeway instance update {name} --network \
          {}",
         wanted.name
     );

@@ -72,7 +72,7 @@ async fn expect_readable<'a>(
         let (at, group) = (&end.instance, client.own_group());
         let why = format!(
             "{at} does not have consumer group {group}; create a group for Causeway there, and name it: causeway \
-             instance change {at} --own-group GROUP"
+             instance update {at} --own-group GROUP"
         );
         lacks_own_group(&client, &end.topic).await?.then(|| RequestFault::of(ErrorCode::InstanceRefused, field, why))
     });
@@ -137,7 +137,7 @@ pub(crate) async fn expect_listing(instances: &Arc<ClientPool>, link: &LinkSpec)
         let client = instances.connect(at, Purpose::Lookup).await.ok()?;
         let own_group = if client.is_hosted() { "" } else { " --own-group GROUP" };
         let why = format!(
-            "{at} lists no topics; create the link's topics and groups there, and name them: causeway instance change \
+            "{at} lists no topics; create the link's topics and groups there, and name them: causeway instance update \
              {at}{own_group} --topic TOPIC --group GROUP"
         );
         let is_refused = client.brokers().await.err()?.class() == Some(Class::NotSupported);

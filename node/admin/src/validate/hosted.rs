@@ -131,7 +131,7 @@ pub(super) fn link(faults: &mut Faults, view: &State, link: &LinkSpec) {
     if !unnamed.is_empty() || !hosted.topics.iter().any(|topic| link.selects(topic)) {
         let wanted = if unnamed.is_empty() { "TOPIC".to_owned() } else { named(&unnamed).replace(' ', "") };
         let why = format!(
-            "{source} is hosted and lists no topics; name them: causeway instance change {source} --topic {wanted}"
+            "{source} is hosted and lists no topics; name them: causeway instance update {source} --topic {wanted}"
         );
         faults.add(ErrorCode::InvalidRequest, "topics.include", why);
     }

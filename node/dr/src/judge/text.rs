@@ -267,7 +267,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         format!("start the broker (causeway instance test {at}); if it is gone for good: {retire}")
     };
     let follow_group = |group: &str| {
-        format!("unless its own consumers have read them at {to}: causeway link follow-group {name} {group}")
+        format!("unless its own consumers have read them at {to}: causeway link resync-group {name} {group}")
     };
     let lacks_queues = facts.instances.proof.known().is_some_and(|proof| proof.lacks_queues);
     Some(match finding {

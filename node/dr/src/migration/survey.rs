@@ -202,7 +202,7 @@ impl<'a> Reader<'a> {
             Err(Error::NotNamed(_)) => Vec::new(),
             Err(error) if error.class() == Some(Class::NotSupported) => {
                 let why = format!(
-                    "{name} lists no topics; name them: causeway instance change {name} --own-group GROUP --topic TOPIC \
+                    "{name} lists no topics; name them: causeway instance update {name} --own-group GROUP --topic TOPIC \
                      --group GROUP"
                 );
                 return Err(RequestError::new(ErrorCode::Unsupported, why));
@@ -264,7 +264,7 @@ impl<'a> Reader<'a> {
         if let Some(Hosted { topics, .. }) = reader.spec.named_only() {
             if topics.is_empty() {
                 let why = format!(
-                    "{name} is hosted and lists no topics; name them: causeway instance change {name} --topic TOPIC"
+                    "{name} is hosted and lists no topics; name them: causeway instance update {name} --topic TOPIC"
                 );
                 return Err(RequestError::new(ErrorCode::InvalidRequest, why));
             }

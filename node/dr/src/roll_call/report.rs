@@ -76,7 +76,7 @@ fn entry(link: &Link, record: &MoveRecord, entry: &RollEntry) -> RollEntryView {
     let (name, from, to) = (&link.spec.name, &record.from, &record.to);
     let advice = match (presence, entry.application.role()) {
         (Presence::Stayed, Role::Producers) if record.kind == OperationKind::Failover => Some(format!(
-            "restart its producers with the name servers of {to} or the nodes, then: causeway link divergence {name}"
+            "restart its producers with the name servers of {to} or the nodes, then: causeway link stranded {name}"
         )),
         (Presence::Stayed, Role::Producers) => Some(format!(
             "restart its producers with the name servers of {to} or the nodes; until then their messages arrive late"

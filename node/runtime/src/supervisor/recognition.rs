@@ -136,7 +136,7 @@ fn several_clusters(instance: &Name, clusters: &BTreeSet<String>) -> RequestErro
     let names: Vec<&str> = clusters.iter().map(String::as_str).collect();
     let why = format!(
         "the name servers of instance {instance} know several RocketMQ clusters: {}; say which one it is with: \
-         causeway instance change {instance} --cluster NAME",
+         causeway instance update {instance} --cluster NAME",
         names.join(", ")
     );
     RequestError { code: ErrorCode::OtherBroker, why }
@@ -147,7 +147,7 @@ fn no_such_cluster(instance: &Name, cluster: &str, clusters: &BTreeSet<String>) 
     let names: Vec<&str> = clusters.iter().map(String::as_str).collect();
     let why = format!(
         "the name servers of instance {instance} list no broker of RocketMQ cluster {cluster}, only of {}; if that is \
-         its new name: causeway instance change {instance} --cluster NAME",
+         its new name: causeway instance update {instance} --cluster NAME",
         names.join(", ")
     );
     RequestError { code: ErrorCode::OtherBroker, why }

@@ -79,7 +79,7 @@ pub enum BusCommand {
         #[arg(long = "rule", value_name = "NAME", required = true)]
         rules: Vec<String>,
         /// Events that were stored from this time on: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago
-        #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
+        #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
         from: Timestamp,
         /// And before this time; now without it
         #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
@@ -145,7 +145,7 @@ pub struct EventArguments {
     /// Name of the bus
     pub name: String,
     /// Events that were stored from this time on: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago; 10m without it
-    #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
+    #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
     pub from: Option<Timestamp>,
     /// And before this time
     #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]

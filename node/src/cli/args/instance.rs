@@ -39,7 +39,8 @@ pub enum InstanceCommand {
         connection: Box<ConnectionOptions>,
     },
     /// Change an instance: only what is given changes, and its streams reconnect
-    Change(Box<ChangeInstance>),
+    #[command(alias = "change")]
+    Update(Box<ChangeInstance>),
     /// Record the new name of a broker: its queues continue where they stopped
     RenameBroker(RenameBroker),
     /// Accept the present store of a broker that was not recognised
@@ -56,7 +57,8 @@ pub enum InstanceCommand {
         change: Change,
     },
     /// Remove an instance that no stream uses
-    Remove {
+    #[command(alias = "remove")]
+    Delete {
         /// Its name
         name: String,
         /// Options of every change.

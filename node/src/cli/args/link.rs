@@ -77,7 +77,8 @@ pub enum LinkCommand {
         name: String,
     },
     /// Let a consumer group follow its progress at the source again, after its consumers moved it at the target
-    FollowGroup {
+    #[command(alias = "follow-group")]
+    ResyncGroup {
         /// The link
         name: String,
         /// The group
@@ -198,14 +199,15 @@ pub enum LinkCommand {
         name: String,
     },
     /// Show what only the instance has that a failover left: it was not copied, and waits there for your decision
-    Divergence {
+    #[command(alias = "divergence")]
+    Stranded {
         /// The link
         name: String,
         /// Copy it: it arrives late
         #[arg(long, conflicts_with = "drop")]
         copy: bool,
         /// Skip it for good; it stays at that instance
-        #[arg(long)]
+        #[arg(long = "skip", alias = "drop")]
         drop: bool,
         /// Options of every change.
         #[command(flatten)]
@@ -354,7 +356,7 @@ pub struct SelectionOptions {
     #[arg(long, value_name = "PATTERN", conflicts_with = "exclude_none")]
     pub exclude: Vec<Pattern>,
     /// Exclude nothing any more
-    #[arg(long)]
+    #[arg(long = "no-exclude", alias = "exclude-none")]
     pub exclude_none: bool,
     /// Replicate messages as well that are not due yet: after a failover the standby delivers them at their time. Each
     /// is copied twice

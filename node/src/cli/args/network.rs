@@ -9,7 +9,7 @@ use crate::cli::parse::SecretArgument;
 /// Networks.
 #[derive(Debug, Subcommand)]
 pub enum NetworkCommand {
-    /// Make a network; instances take it with: causeway instance change NAME --network NETWORK
+    /// Make a network; instances take it with: causeway instance update NAME --network NETWORK
     Add {
         /// Its name, as the VPC that an EventBridge client gives
         name: String,
@@ -21,7 +21,8 @@ pub enum NetworkCommand {
         change: Change,
     },
     /// Change a network; what is not given stays
-    Change {
+    #[command(alias = "change")]
+    Update {
         /// Its name
         name: String,
         /// Its kind.
@@ -42,7 +43,8 @@ pub enum NetworkCommand {
         name: String,
     },
     /// Remove a network that no instance is reached by
-    Remove {
+    #[command(alias = "remove")]
+    Delete {
         /// Its name
         name: String,
         /// Options of every change.

@@ -94,7 +94,8 @@ pub enum SiteCommand {
         followed: Followed,
     },
     /// Show the messages that a failover left behind, for all links
-    Divergence {
+    #[command(alias = "divergence")]
+    Stranded {
         /// The site
         name: String,
         /// Copy them: they arrive late

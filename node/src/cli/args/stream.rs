@@ -61,7 +61,8 @@ pub enum StreamCommand {
         whole: WholeOptions,
     },
     /// Show messages that could not be copied: parked ones and dead letters
-    Failures {
+    #[command(alias = "failures")]
+    DeadLetters {
         /// The stream
         name: String,
     },
@@ -70,7 +71,7 @@ pub enum StreamCommand {
         /// The stream
         name: String,
         /// Take those off the list that still cannot be copied; dead letters stay in their topic
-        #[arg(long)]
+        #[arg(long = "discard-failing", alias = "give-up-failing")]
         give_up_failing: bool,
     },
     /// Give up source queues that have ended; asks if messages were not copied

@@ -13,7 +13,8 @@ pub enum UserCommand {
     /// List users
     List,
     /// Whose credentials this command uses, and what they may do
-    Who,
+    #[command(alias = "who")]
+    Whoami,
     /// Make a user; credentials come with `user token` and `user key`
     Create {
         /// The name

@@ -119,12 +119,12 @@ pub(super) fn list(session: &mut Session, arguments: &EventArguments) -> Result<
         table.row(vec![time(event.stored_at).into(), (&event.id).into(), (&event.source).into(), (&event.kind).into()]);
     }
     if events.is_empty() {
-        session.screen.line("no event in this time; look further back with --from 2h");
+        session.screen.line("no event in this time; look further back with --since 2h");
     } else {
         session.screen.table(&table);
     }
     if after.is_some() {
-        session.screen.remark("there are later ones: raise --limit, or begin later with --from");
+        session.screen.remark("there are later ones: raise --limit, or begin later with --since");
     }
     Ok(Exit::Done)
 }

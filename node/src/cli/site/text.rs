@@ -120,7 +120,7 @@ pub(super) fn site(screen: &mut Screen, site: &SiteView) {
         }
     }
     if site.links.iter().any(|link| link.undecided) {
-        screen.line(format!("when the lost instances are back: causeway site divergence {name}"));
+        screen.line(format!("when the lost instances are back: causeway site stranded {name}"));
     }
 }
 

@@ -133,7 +133,7 @@ links:
     }
     for (command, expected) in [
         ("link update dr --exclude tests", (true, true)),
-        ("instance change xian --region hohhot", (true, true)),
+        ("instance update xian --region hohhot", (true, true)),
         ("link update dr --no-dead-letters", (true, false)),
     ] {
         let (exit, done) = place.run(command, Path::new("")).await;

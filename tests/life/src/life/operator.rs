@@ -175,7 +175,7 @@ impl Life {
                 let path = format!("links/{name}:align?with_users=true&without_tls=true");
                 self.api.call("POST", &path, &json!({})).await.is_ok()
             }
-            ["link", "follow-group", name, group, ..] => self.follow_group(name, group).await,
+            ["link", "resync-group", name, group, ..] => self.follow_group(name, group).await,
             ["link", "abort", ..] => {
                 let waits_for = text(&link.view["operation"]["waits_for"]);
                 let mut brokers = BROKERS.iter().zip(self.instances[link.primary].brokers);
@@ -187,7 +187,7 @@ impl Life {
                 (is_in_vain || TOPICS.iter().any(is_deleted) || causes.iter().any(|cause| waits_for.contains(cause)))
                     && self.api.post(&format!("links/{}:abort", link.name)).await.is_ok()
             }
-            ["link", "divergence", ..] => self.decide(false).await?,
+            ["link", "stranded", ..] => self.decide(false).await?,
             ["link", "failover", .., "--force"] => {
                 self.instances[link.primary].has_lost_disks && self.fail_over(link).await
             }

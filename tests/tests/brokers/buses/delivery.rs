@@ -102,7 +102,7 @@ pub(crate) fn disable_and_replay(shop: &mut Shop) {
     assert_eq!(ids(&web, failed + 4)[failed + 2..], ["order-32", "order-33"]);
     assert!(web.requests()[failed + 2].json()["replayname"].is_string());
     wait_status(&shop.node, "paused", "the end of the replay", |status| status["replay_events"] == 0);
-    let listed = shop.shell("causeway bus events shop --from 1h --rule paid");
+    let listed = shop.shell("causeway bus events shop --since 1h --rule paid");
     assert!(listed.find("order-31").unwrap() < listed.find("order-33").unwrap(), "{listed}");
 }
 

@@ -251,5 +251,5 @@ fn transactions_over_grpc_are_settled_in_a_pause_and_otherwise_reported() {
 
     producer.wait_for_more("sent", 5);
     world.run("link switchover dr --to source --route-seconds 0 --force");
-    producer.wait("the report", || world.run("link divergence dr").contains("target has discarded"));
+    producer.wait("the report", || world.run("link stranded dr").contains("target has discarded"));
 }

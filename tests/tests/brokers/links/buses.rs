@@ -241,7 +241,7 @@ fn switch_over_and_back(world: &mut World) {
             "target create shop/again/again --type http --set url={} --events-per-second 1",
             again.url("/")
         ));
-        world.run("bus replay shop --rule again --from 1h");
+        world.run("bus replay shop --rule again --since 1h");
         assert!(world.run("site return east --dry-run").contains("bus shop"));
         world.run("site return east --route-seconds 2");
         world.wait_at("qingdao");
@@ -294,9 +294,9 @@ fn lose_the_region_and_return(world: &mut World) {
         world.clusters[0].brokers.iter_mut().for_each(|broker| broker.start());
         world.nodes.start(0);
         wait(world.node(), LINK, "the end of the failover", |link| link["operation"].is_null());
-        assert!(world.run("link divergence dr").contains("CAUSEWAY_BUS_shop"));
+        assert!(world.run("link stranded dr").contains("CAUSEWAY_BUS_shop"));
         world.nodes.wait("the decision", |_| {
-            world.node().command(&["link", "divergence", "dr", "--copy"]).status.success().then_some(())
+            world.node().command(&["link", "stranded", "dr", "--copy"]).status.success().then_some(())
         });
         world.wait_streams(10);
         world.switch_over("qingdao");

@@ -89,7 +89,7 @@ fn delayed_messages_survive_their_cluster_and_are_delivered_once() {
     // The lost cluster delivers them too when it is back, some of them twice, because it was killed.
     fixture.source.brokers[0].start();
     wait(&fixture.node, LINK, "the end of the failover", |link| link["operation"].is_null());
-    fixture.run(&["link", "divergence", "dr", "--copy"]);
+    fixture.run(&["link", "stranded", "dr", "--copy"]);
     let there = wait_for(&fixture, &fixture.source, ORDERS + 30);
     fixture.node.wait_stream("dr.orders", "to be through", |_| {
         let ends =

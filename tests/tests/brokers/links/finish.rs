@@ -154,7 +154,7 @@ fn undo_a_trial_consumer(fixture: &Fixture) {
     fixture.target.group_offsets_of(0).commit("billing", "orders", 0, 97);
     says(fixture, "migration finish source", 4, &["group billing is past the copies of 7 messages"]);
     says(fixture, &format!("link switchover {WAVE} --to target --dry-run"), 0, &["billing would skip 7 messages"]);
-    fixture.run(&["link", "follow-group", WAVE, "billing"]);
+    fixture.run(&["link", "resync-group", WAVE, "billing"]);
 }
 
 fn finish_one_wave(fixture: &Fixture) {

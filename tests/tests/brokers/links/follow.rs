@@ -27,7 +27,7 @@ fn an_application_follows_without_a_restart_and_never_uses_offsets_of_the_other_
         let is_near = group["repeated_messages"].as_u64().is_some_and(|messages| messages < 100);
         group["home"] == "target" && group["why"].is_null() && is_near
     });
-    succeeded(&node.command(&["link", "follow-group", "dr", "quick-java", "--dry-run"]));
+    succeeded(&node.command(&["link", "resync-group", "dr", "quick-java", "--dry-run"]));
     for how in [Move::Switchover(2), Move::Failover] {
         wait_followed(&mut application, &regions.make(&node, how));
     }

@@ -200,7 +200,7 @@ fn consumers_behind_a_proxy_are_not_disturbed_and_other_groups_wait_for_those_in
     command.args(["--topic", SOURCE, "--group", GROUP, "--property", "number", "--idle", "120000"]);
     let mut consumer = Process::start(GROUP, command, &fixture.folder.path().join("consumer.log"));
     wait(&fixture.node, GROUPS, "the group's new home", |groups| shown(groups)["home"] == "target");
-    let refused = fixture.node.command(&["link", "follow-group", "dr", GROUP]);
+    let refused = fixture.node.command(&["link", "resync-group", "dr", GROUP]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("are connected to target"), "{refused:?}");
     consumer.kill9();
 

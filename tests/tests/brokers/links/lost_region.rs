@@ -107,7 +107,7 @@ impl World {
     fn settle(&self, node: &Node) {
         wait(node, LINK, "the end of the failover", |link| link["operation"].is_null());
         self.nodes.wait("the decision", |_| {
-            node.command(&["link", "divergence", "dr", "--copy"]).status.success().then_some(())
+            node.command(&["link", "stranded", "dr", "--copy"]).status.success().then_some(())
         });
         wait(node, LINK, "all streams", |link| link["figures"]["stream_states"]["running"] == 4);
         self.nodes.wait("all copies", |_| (self.messages(QINGDAO) == self.messages(HOHHOT)).then_some(()));

@@ -95,7 +95,7 @@ fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
     assert!(failed(&fixture, "site failover east", 5).contains("source answers"));
     fixture.source.brokers[0].kill9();
     let printed = run(&fixture, "site failover east");
-    assert!(printed.contains("3 of 3 links are there") && printed.contains("site divergence east"), "{printed}");
+    assert!(printed.contains("3 of 3 links are there") && printed.contains("site stranded east"), "{printed}");
     java::send(&fixture.target.access(), SOURCE, &messages(ORDERS + 20..ORDERS + 30));
     assert_eq!(numbers(&fixture.copies(SOURCE)), expected(0..ORDERS + 30, |_| true));
 }

@@ -144,12 +144,12 @@ fn messages_that_only_a_lost_cluster_had_are_copied_on_request() {
     let held = fixture.copies(SOURCE).len();
     assert_eq!(held, ORDERS + 30, "what only the lost cluster had is still there alone");
 
-    let waits = fixture.run(&["link", "divergence", "dr"]);
+    let waits = fixture.run(&["link", "stranded", "dr"]);
     assert_eq!(waits.matches("dr.orders ").count(), 2, "{waits}");
     assert!(waits.contains("100 to 109"), "{waits}");
     let refused = fixture.node.command(&["link", "switchover", "dr", "--to", "source"]);
     assert_eq!(refused.status.code(), Some(5), "{refused:?}: nothing would keep the target ready");
-    fixture.run(&["link", "divergence", "dr", "--copy"]);
+    fixture.run(&["link", "stranded", "dr", "--copy"]);
     fixture.node.wait_through("dr.orders", i64::try_from(ORDERS + 50).unwrap() / 2);
     assert_eq!(consumed(&fixture.target.access(), None), (ORDERS..ORDERS + 20).collect::<Vec<_>>());
     wait_for_group(&fixture, "target");

@@ -93,8 +93,8 @@ pub(super) fn expect_groups_safe_from_streams(fixture: &mut Fixture) {
     expect_synced(fixture, "pensions", "payroll", 3);
     assert_eq!(differences(fixture, "pensions"), [], "it is open at the standby");
     // The stream's last offsets stay, and would count if the application began that topic there.
-    wait(&fixture.node, READINESS, "the advice", |found| found.to_string().contains("link follow-group dr pensions"));
-    fixture.run(&["link", "follow-group", "dr", "pensions"]);
+    wait(&fixture.node, READINESS, "the advice", |found| found.to_string().contains("link resync-group dr pensions"));
+    fixture.run(&["link", "resync-group", "dr", "pensions"]);
 
     // Only the stream's own group is left out, and not in silence.
     wait_until("the stream's progress", || fixture.source.admin().traces(0, "progress").contains(&"offsets"));

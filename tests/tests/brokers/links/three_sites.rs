@@ -167,7 +167,7 @@ fn an_instance_that_returns_empty_or_from_a_backup_is_filled_again() {
     assert!(!world.node.command(&["stream", "verify", "dr.back.orders"]).status.success());
     world.run("causeway link update dr --messages-per-second 0");
     world.expect_whole("qingdao");
-    assert!(world.run("causeway link divergence dr --copy").contains("0 messages"));
+    assert!(world.run("causeway link stranded dr --copy").contains("0 messages"));
     world.expect_ready("dr");
 
     // The backup has 20 orders, an older offset, and an open topic.

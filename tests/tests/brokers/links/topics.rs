@@ -85,7 +85,7 @@ fn a_link_copies_every_topic_and_new_ones() {
     wait(&node, LINK, "the test topic, which is not excluded any more", |link| {
         link["figures"]["streams"] == TOPICS + 2
     });
-    succeeded(&node.command(&["link", "update", "dr", "--exclude-none"]));
+    succeeded(&node.command(&["link", "update", "dr", "--no-exclude"]));
     node.wait_through("dr.payments", 40);
 
     java::consume(&source.access(), "payments", "billing", "number", Some(10));
@@ -153,12 +153,12 @@ fn consumers_continue_at_the_target_after_their_last_commit() {
     let moved =
         wait(&fixture.node, GROUPS, "the group's new home", |found| group(found, "billing")["home"] == "target");
     assert!(group(&moved, "billing")["why"].as_str().unwrap().contains("at target"), "{moved:#}");
-    let printed = fixture.run(&["link", "follow-group", "dr", "billing"]);
+    let printed = fixture.run(&["link", "resync-group", "dr", "billing"]);
     assert!(printed.contains("in 2 queues of target"), "{printed}");
     let again = java::consume(&fixture.target.access(), SOURCE, "billing", "number", None);
     assert_eq!(again.len(), left.len(), "a rehearsal leaves nothing behind");
     wait(&fixture.node, GROUPS, "the second rehearsal", |found| group(found, "billing")["home"] == "target");
-    fixture.run(&["link", "follow-group", "dr", "billing"]);
+    fixture.run(&["link", "resync-group", "dr", "billing"]);
 
     expect_groups_safe_from_streams(&mut fixture);
 }

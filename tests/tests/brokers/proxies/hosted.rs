@@ -38,7 +38,7 @@ fn with_a_proxy() -> Fixture {
     for (broker, group) in [0, 1].into_iter().flat_map(|broker| [(broker, "GID_causeway"), (broker, "billing")]) {
         fixture.target.admin().create_group(broker, group);
     }
-    run(&fixture, "instance remove target", true);
+    run(&fixture, "instance delete target", true);
     fixture
 }
 
@@ -51,7 +51,7 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
 
     has(&run(&fixture, "link create dr --from source --to cloud", false), &["cloud lists no topics", "--own-group"]);
     has(&run(&fixture, "migration assess cloud", false), &["cloud lists no topics"]);
-    run(&fixture, "instance change cloud --own-group GID_causeway", true);
+    run(&fixture, "instance update cloud --own-group GID_causeway", true);
     assert_eq!(
         lacking(&fixture, "cloud", "trial"),
         ["list", "create", "close", "see_producers", "timers", "transactions"]
@@ -59,8 +59,8 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     has(&run(&fixture, "bus create shop --instance cloud --dry-run", true), &["CAUSEWAY_BUS_shop does not exist"]);
     let report = run(&fixture, "migration assess source cloud", false);
     has(&report, &["topics of type NORMAL are not named", "billing:orders"]);
-    has(&run(&fixture, "instance change cloud --topic ordres", true), &["warning: topic ordres"]);
-    run(&fixture, "instance change cloud --forget ordres --topic orders --group billing:orders", true);
+    has(&run(&fixture, "instance update cloud --topic ordres", true), &["warning: topic ordres"]);
+    run(&fixture, "instance update cloud --forget ordres --topic orders --group billing:orders", true);
     has(&run(&fixture, "instance test cloud", true), &["1 topic and 1 group exist", "can be used"]);
     has(&run(&fixture, "link create dr --from source --to cloud --delayed", false), &["cloud is hosted"]);
 
@@ -73,8 +73,8 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     wait_synced(&fixture, "billing");
     wait(&fixture.node, READINESS, "readiness", |readiness| readiness["verdict"] == "at_risk");
     has(&run(&fixture, "link readiness dr", true), &["topics cannot be closed at cloud"]);
-    has(&run(&fixture, "instance change cloud --forget orders", false), &["link dr copies orders"]);
-    has(&run(&fixture, "instance change cloud --not-hosted", false), &["its streams would stop"]);
+    has(&run(&fixture, "instance update cloud --forget orders", false), &["link dr copies orders"]);
+    has(&run(&fixture, "instance update cloud --not-hosted", false), &["its streams would stop"]);
     has(&run(&fixture, "link switchover dr --to cloud --dry-run", true), &["it waits because cloud is hosted"]);
     run(&fixture, "link switchover dr --to cloud --route-seconds 0", true);
     java::send(&hosted, SOURCE, &messages(300..400));
@@ -131,7 +131,7 @@ fn a_vendor_with_a_namespace_gets_copies_within_its_quota_or_one_by_one() {
     has(&run(&fixture, &create("orders"), false), &["cloud does not have consumer group", "--own-group"]);
     run(&fixture, "bus create shop --instance source", true);
     has(&run(&fixture, "source create sales --bus shop --rocketmq cloud/orders", false), &["--own-group"]);
-    run(&fixture, "instance change cloud --own-group GID_causeway", true);
+    run(&fixture, "instance update cloud --own-group GID_causeway", true);
     has(
         &run(&fixture, "stream create other --from source/orders --to cloud/other --dry-run", false),
         &["create it there"],
@@ -163,12 +163,12 @@ fn a_group_fails_over_to_a_vendor_with_a_namespace_and_returns() {
     let _vendor = behind_vendor(&fixture, &["orders"]);
     let (own, mut ledger) = (fixture.source.access(), Ledger::default());
     ledger.consume(&own, (SOURCE, "GID_billing"), Some(70));
-    run(&fixture, "instance change cloud --own-group GID_causeway --topic orders", true);
+    run(&fixture, "instance update cloud --own-group GID_causeway --topic orders", true);
     run(&fixture, "link create dr --from source --to cloud", true);
     let [topic, group] = ["orders", "GID_billing"].map(|name| format!("{NAMESPACE}%{name}"));
     wait_messages(&fixture.target, &topic, 2, ORDERS);
     has(&run(&fixture, "link drift dr", true), &["not named", "--group GID_billing"]);
-    run(&fixture, "instance change cloud --group GID_billing", true);
+    run(&fixture, "instance update cloud --group GID_billing", true);
     wait_synced(&fixture, "GID_billing");
 
     fixture.source.brokers[0].stop();
@@ -177,7 +177,7 @@ fn a_group_fails_over_to_a_vendor_with_a_namespace_and_returns() {
     ledger.consume(&fixture.target.access(), (&topic, &group), Some(100));
     fixture.source.brokers[0].start();
     wait(&fixture.node, "/v1/links/dr", "the end of the failover", |link| link["operation"].is_null());
-    run(&fixture, "link divergence dr --copy", true);
+    run(&fixture, "link stranded dr --copy", true);
     wait_messages(&fixture.source, SOURCE, 2, 240);
     wait_synced(&fixture, "GID_billing");
     let readiness = run(&fixture, "link readiness dr", true);
@@ -200,7 +200,7 @@ mod soak {
         let fixture = with_a_proxy();
         let (own, hosted, mut ledger) = (fixture.source.access(), customer(&fixture.target), Ledger::default());
         fixture.node.register("cloud", &hosted);
-        run(&fixture, "instance change cloud --own-group GID_causeway --topic orders --group billing:orders", true);
+        run(&fixture, "instance update cloud --own-group GID_causeway --topic orders --group billing:orders", true);
         run(&fixture, "link create dr --from source --to cloud", true);
         let mut sent = ORDERS;
         let mut work = |access: &Access, seconds| {
@@ -223,7 +223,7 @@ mod soak {
         let fixture = Fixture::new(Version::V5_5_0, Version::V4_9_7);
         let vendor = behind_vendor(&fixture, &["orders"]);
         Ledger::default().consume(&fixture.source.access(), (SOURCE, "GID_billing"), Some(70));
-        run(&fixture, "instance change cloud --own-group GID_causeway --topic orders --group GID_billing", true);
+        run(&fixture, "instance update cloud --own-group GID_causeway --topic orders --group GID_billing", true);
         run(&fixture, "link create dr --from source --to cloud", true);
         wait_synced(&fixture, "GID_billing");
         let [before, after] = [70, 240].map(|seconds| {

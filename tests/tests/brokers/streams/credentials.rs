@@ -22,7 +22,7 @@ fn a_stream_with_expired_credentials_is_blocked_until_there_are_new_ones() {
     let (keys, user) = (Keys::new(), Acl::default().user);
     keys.give("target", &user, "2999-01-01T00:00:00Z");
     let file = format!("file:{}", keys.file("target").display());
-    let unnamed = ["instance", "change", "target", "--credentials", "command:/bin/true"];
+    let unnamed = ["instance", "update", "target", "--credentials", "command:/bin/true"];
     let refused = fixture.node.command(&unnamed);
     let why = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(!refused.status.success() && why.contains("node.credential_providers"), "{why}");

@@ -72,7 +72,7 @@ fn messages_are_copied_to_a_cluster_behind_a_changing_proxy() {
     std::fs::write(&password, "that of last month").unwrap();
     let found = format!("file:{}", password.display());
     let paths = [through("socks5", &first), through("http", &second)];
-    let change = ["network", "change", "hohhot", "--path", &paths[0], "--path", &paths[1]];
+    let change = ["network", "update", "hohhot", "--path", &paths[0], "--path", &paths[1]];
     drop(first);
     fixture.run(&[&change[..], &["--password", &found]].concat());
     java::send(&fixture.source.access(), SOURCE, &messages(ORDERS..2 * ORDERS));
@@ -93,7 +93,7 @@ fn a_stream_can_use_another_network_than_its_instance() {
     let fixture = Fixture::new(Version::V4_9_7, Version::V5_5_0);
     fixture.run(&["network", "add", "closed", "--allow", "10.0.0.0/8"]);
     fixture.run(&["network", "add", "open", "--allow", "127.0.0.0/8"]);
-    fixture.run(&["instance", "change", "target", "--network", "closed"]);
+    fixture.run(&["instance", "update", "target", "--network", "closed"]);
     fixture.stream("copies", &json!({}), &json!({ "networks": { "target": "open" } }));
     fixture.wait("copies", ORDERS);
     fixture.run(&["stream", "update", "copies", "--target-network", ""]);
@@ -108,11 +108,11 @@ fn a_stream_can_use_another_network_than_its_instance() {
 fn a_network_limits_connections_and_bandwidth() {
     let fixture = Fixture::new(Version::V5_5_0, Version::V5_3_3);
     fixture.run(&["network", "add", "office", "--connections-per-host", "1"]);
-    fixture.run(&["instance", "change", "target", "--network", "office"]);
+    fixture.run(&["instance", "update", "target", "--network", "office"]);
     fixture.stream("copies", &json!({}), &json!({}));
     let why = fixture.node.wait_condition("copies", "blocked", Some("CWY-0312"));
     assert!(why.contains("network office allows 1 connection to one host"), "{why}");
-    fixture.run(&["network", "change", "office", "--connections-per-host", "0", "--bytes-per-second", "400000"]);
+    fixture.run(&["network", "update", "office", "--connections-per-host", "0", "--bytes-per-second", "400000"]);
     fixture.wait("copies", ORDERS);
 
     // Four megabytes take ten seconds.

@@ -144,7 +144,7 @@ fn a_transform_changes_messages_and_failures_become_dead_letters() {
         assert!(letter.properties["CAUSEWAY_REASON"].contains("not JSON"), "{:?}", letter.properties);
     }
 
-    let shown = fixture.run(&["stream", "failures", "cities"]);
+    let shown = fixture.run(&["stream", "dead-letters", "cities"]);
     assert!(shown.contains("dead letter") && shown.contains("not JSON"), "{shown}");
     let refused = fixture.node.command(&["stream", "replay", "cities"]);
     assert_eq!(refused.status.code(), Some(1), "they still cannot be copied");

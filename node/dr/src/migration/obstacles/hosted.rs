@@ -58,7 +58,7 @@ impl Found {
                 let kind = needed_type.as_deref().unwrap_or("NORMAL");
                 let message =
                     format!("these topics of type {kind} are not named at the new instance, or are missing there");
-                let advice = "create them, and name them with `causeway instance change INSTANCE --topic TOPIC`";
+                let advice = "create them, and name them with `causeway instance update INSTANCE --topic TOPIC`";
                 self.add(Problem, Kind::NotCreated, name, &message, advice);
             }
         }
@@ -70,7 +70,7 @@ impl Found {
             let used = group.topics.iter().filter(|topic| topics.iter().any(|one| one.name == **topic && !one.unused));
             for topic in used.filter(|topic| new.named_only().is_some_and(|hosted| !hosted.consumes(name, topic))) {
                 let message = "the new instance does not name these groups with their topics, so they get no offsets";
-                let advice = "create them, and name them with `causeway instance change INSTANCE --group GROUP:TOPIC`";
+                let advice = "create them, and name them with `causeway instance update INSTANCE --group GROUP:TOPIC`";
                 self.add(Problem, Kind::NotCreated, &format!("{name}:{topic}"), message, advice);
             }
         }

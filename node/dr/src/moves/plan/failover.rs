@@ -101,7 +101,7 @@ fn effects(failover: &Move<'_>) -> Vec<String> {
         },
         opened_in_part(facts).unwrap_or_else(|| format!("{to} would be opened to producers at once")),
         format!("{from} would be closed to them as soon as it answers"),
-        format!("what only {from} has would wait there: causeway link divergence {}", link.spec.name),
+        format!("what only {from} has would wait there: causeway link stranded {}", link.spec.name),
     ];
     effects.extend(match (was_open(facts), copy_back(facts)) {
         (Some(false), _) => None,

@@ -45,7 +45,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             // other one.
             return leave(format!(
                 "it is further at {target} than its consumers are at {source}: if that was a rehearsal, `causeway link \
-                 follow-group {} {group}` puts it back",
+                 resync-group {} {group}` puts it back",
                 self.link.spec.name
             ));
         }
@@ -107,7 +107,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                 Ok(Advance::Others(offset)) => {
                     let why = format!(
                         "somebody else's message stands at offset {offset} of {topic} {queue} at {target}, and the \
-                         group has not consumed it; to skip it: causeway link follow-group {} {group}",
+                         group has not consumed it; to skip it: causeway link resync-group {} {group}",
                         self.link.spec.name
                     );
                     (Some(offset), Some(why))
@@ -123,7 +123,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         plan
     }
 
-    /// For a group that is ahead at the standby. The copies that showed this may have expired, and `follow-group`
+    /// For a group that is ahead at the standby. The copies that showed this may have expired, and `resync-group`
     /// cannot correct what only this node remembers.
     pub(super) fn forget_way_back(&self, translator: &mut OffsetTranslator, topic: &str) {
         if self.link.is_closed(self.way.1) {
@@ -212,7 +212,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             None => {
                 let (topic, link) = (&place.topic, &self.link.spec.name);
                 let why = format!(
-                    "{topic} is copied back from there; to set the first offset: causeway link follow-group {link} {group}"
+                    "{topic} is copied back from there; to set the first offset: causeway link resync-group {link} {group}"
                 );
                 return Err(RequestError { code: ErrorCode::GroupNotSynced, why });
             }
