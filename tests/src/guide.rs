@@ -1,5 +1,5 @@
 //! Rights as the guide for a first stream states them. Tests of rights paste its commands and accounts, so that users
-//! who do the same need no others. The test of a migration runs the commands of its guide.
+//! who do the same need no others. The test of a migration runs the commands of its tutorial.
 
 use crate::brokers::{Cluster, Credentials};
 
@@ -39,10 +39,10 @@ pub fn grant(cluster: &Cluster, name: &str) {
     }
 }
 
-/// Commands of the migration guide, from the first block that contains `word`. The Chinese guide has the same.
+/// Commands of the migration tutorial, from the first block that contains `word`. The Chinese page has the same.
 pub fn migration(word: &str) -> &'static str {
     let block = |guide: &'static str| guide.split("```").skip(1).step_by(2).find(|block| block.contains(word));
-    let commands = block(include_str!("../../docs/guides/migration.md"));
-    assert_eq!(commands, block(include_str!("../../docs/zh/guides/migration.md")));
-    commands.unwrap_or_else(|| panic!("the guide has no {word}")).trim()
+    let commands = block(include_str!("../../docs/tutorials/migrate.md"));
+    assert_eq!(commands, block(include_str!("../../docs/zh/tutorials/migrate.md")));
+    commands.unwrap_or_else(|| panic!("the guide has no {word}")).trim_start_matches("sh").trim()
 }
