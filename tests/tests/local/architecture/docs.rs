@@ -76,6 +76,15 @@ fn every_link_leads_to_a_file_and_its_heading() {
     assert_none(broken, "links that lead nowhere");
 }
 
+/// mdBook leaves out a page that its table of contents does not list.
+#[test]
+fn every_page_is_in_the_summary_once() {
+    let listed = links(&read("docs/SUMMARY.md"));
+    let pages = pages().into_iter().filter_map(|(path, _)| Some(path.strip_prefix("docs/")?.to_owned()));
+    let is_wrong = |page: &String| page != "SUMMARY.md" && listed.iter().filter(|link| *link == page).count() != 1;
+    assert_none(pages.filter(is_wrong).collect(), "pages that docs/SUMMARY.md does not list exactly once");
+}
+
 #[test]
 fn every_named_path_exists() {
     let (files, mut gone) = (files(), Vec::new());
