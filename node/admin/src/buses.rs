@@ -10,10 +10,13 @@ use std::sync::PoisonError;
 
 use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
-use actix_web::web::{self, Data, Path, Payload};
+use actix_web::web::{Data, Path, Payload};
 use causeway_api::ChangePlan;
-use causeway_api::bus::{AllowList, Decide, ObjectView, ReaderStatus};
+use causeway_api::bus::{AllowList, BusHistoryPoint, Decide, ObjectView, PutBus, ReaderStatus};
+use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret, TargetType};
+use causeway_api::bus_source::PutSource;
 use causeway_api::change::{ChangeQuery, List, ListQuery, ObjectPlan};
+use causeway_api::event_stream::PutEventStream;
 use causeway_bus::settings::Checker;
 use causeway_bus::{status, warnings};
 use causeway_core::bus::{BusCommand, BusRefusal, Decision, Object, ObjectId, ReaderId, Skip};
@@ -30,41 +33,84 @@ use crate::audit_record::bus::settings_of;
 use crate::http::answer::{Answer, Error, RequestFault, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
+use crate::http::routing::schema::Schema;
 use crate::instances::hosted;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    targets::routes(config);
-    for noun in Noun::ALL {
-        let name = if noun == Noun::Rule { "{name:[^/:]+/[^/:]+}" } else { "{name:[^/:]+}" };
-        let one = format!("{}/{name}", noun.path());
-        config.service(
-            routing::resource(noun.path()).app_data(noun).route(web::get().to(list)).route(web::post().to(create)),
-        );
-        if matches!(noun, Noun::Rule | Noun::Source | Noun::Stream) {
-            config.service(routing::resource(&format!("{one}:decide")).app_data(noun).route(web::post().to(decide)));
-        }
-        if matches!(noun, Noun::Bus | Noun::Stream) {
-            config.service(routing::resource(&format!("{one}/history")).app_data(noun).route(web::get().to(history)));
-        }
-        let one = routing::resource(&one).app_data(noun).route(web::get().to(show));
-        config.service(one.route(web::put().to(change)).route(web::delete().to(delete)));
-    }
-    config
-        .service(routing::resource("/v1/target-types").route(web::get().to(target_types)))
-        .service(routing::resource("/v1/targets").route(web::get().to(readers)));
-    config.service(
-        routing::resource("/v1/allow-list").route(web::get().to(allow_list)).route(web::put().to(set_allow_list)),
-    );
+pub(crate) fn routes() -> Vec<Route> {
+    let mut routes = vec![
+        decide_route("/v1/rules/{bus}/{name}:decide", Noun::Rule),
+        decide_route("/v1/sources/{name}:decide", Noun::Source),
+        decide_route("/v1/event-streams/{name}:decide", Noun::Stream),
+        history_route("/v1/buses/{name}/history", Noun::Bus),
+        history_route("/v1/event-streams/{name}/history", Noun::Stream),
+        Route::get("/v1/target-types", target_types, Permission::Viewer).answer::<List<TargetType>>(),
+        Route::get("/v1/targets", readers, Permission::BusViewer).answer::<List<ReaderStatus>>(),
+        Route::get("/v1/allow-list", allow_list, Permission::BusViewer).answer::<AllowList>(),
+        Route::put("/v1/allow-list", set_allow_list, Permission::Admin)
+            .query::<ChangeQuery>()
+            .body::<AllowList>()
+            .answer::<AllowList>()
+            .plan::<ChangePlan>(),
+    ];
+    routes.extend(object_routes::<PutBus>("/v1/buses", Noun::Bus, Permission::BusOperator));
+    routes.extend(object_routes::<PutSource>("/v1/sources", Noun::Source, Permission::BusOperator));
+    routes.extend(object_routes::<PutRule>("/v1/rules", Noun::Rule, Permission::BusOperator));
+    routes.extend(object_routes::<PutConnection>("/v1/connections", Noun::Connection, Permission::BusOperator));
+    routes.extend(object_routes::<PutDestination>("/v1/destinations", Noun::Destination, Permission::BusOperator));
+    routes.extend(object_routes::<PutSecret>("/v1/secrets", Noun::Secret, Permission::Secrets));
+    routes.extend(object_routes::<PutEventStream>("/v1/event-streams", Noun::Stream, Permission::BusOperator));
+    routes.extend(targets::routes());
+    routes
 }
 
-fn noun_of(request: &HttpRequest) -> Result<Noun, Error> {
-    request.app_data().copied().ok_or_else(|| Error::NoSuchPath(request.path().to_owned()))
+/// The routes of one kind of object, which has the settings `T`.
+fn object_routes<T: Schema>(all: &str, noun: Noun, to_change: Permission) -> [Route; 5]
+where
+    ObjectView<T>: Schema,
+    List<ObjectView<T>>: Schema,
+{
+    let one = format!("{all}/{}", if noun == Noun::Rule { "{bus}/{name}" } else { "{name}" });
+    let list = move |site, who, request| list(site, who, request, noun);
+    let create = move |site, who, request, payload| create(site, who, request, payload, noun);
+    let show = move |site, who, names| show(site, who, names, noun);
+    let change = move |site, who, request, names, payload| change(site, who, request, names, payload, noun);
+    let delete = move |site, who, request, names| delete(site, who, request, names, noun);
+    [
+        Route::get(all, list, Permission::BusViewer).query::<ListQuery>().answer::<List<ObjectView<T>>>(),
+        Route::post(all, create, to_change)
+            .query::<ChangeQuery>()
+            .body::<T>()
+            .created::<ObjectView<T>>()
+            .plan::<ObjectPlan>(),
+        Route::get(&one, show, Permission::BusViewer).answer::<ObjectView<T>>(),
+        Route::put(&one, change, to_change)
+            .query::<ChangeQuery>()
+            .body::<T>()
+            .answer::<ObjectView<T>>()
+            .plan::<ObjectPlan>(),
+        Route::delete(&one, delete, to_change).query::<ChangeQuery>().answer::<ChangePlan>(),
+    ]
 }
 
-async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
-    let (noun, ListQuery { after, limit }) = (noun_of(&request)?, read_query(&request)?);
+fn decide_route(path: &str, noun: Noun) -> Route {
+    let decide = move |site, who, request, names, payload| decide(site, who, request, names, payload, noun);
+    Route::post(path, decide, Permission::BusOperator).query::<ChangeQuery>().body::<Decide>().answer::<ChangePlan>()
+}
+
+fn history_route(path: &str, noun: Noun) -> Route {
+    let history = move |site, who, names| history(site, who, names, noun);
+    Route::get(path, history, Permission::BusViewer).answer::<List<BusHistoryPoint>>()
+}
+
+/// The names in a path: that of an object, after that of its bus for a rule.
+type Names = Path<Vec<String>>;
+
+async fn list(site: Data<AppState>, who: Identity, request: HttpRequest, noun: Noun) -> Answer {
+    let ListQuery { after, limit } = read_query(&request)?;
     let view = site.bus_view(&who);
     let ids = view.catalog.objects().map(|object| object.id()).filter(|id| Noun::of(id) == noun);
     let mut ids: Vec<(String, ObjectId)> =
@@ -73,12 +119,12 @@ async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     Ok(json(&paging::first_of(ids.into_iter(), limit, |id| shown(&site, &who, &view, &id).ok())?))
 }
 
-async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
-    answer(&site, &who, &noun_of(&request)?.id(&name)?, StatusCode::OK)
+async fn show(site: Data<AppState>, who: Identity, names: Names, noun: Noun) -> Answer {
+    answer(&site, &who, &noun.id(&names.join("/"))?, StatusCode::OK)
 }
 
-async fn history(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
-    let id = noun_of(&request)?.id(&name)?;
+async fn history(site: Data<AppState>, who: Identity, names: Names, noun: Noun) -> Answer {
+    let id = noun.id(&names.join("/"))?;
     find(&site.bus_view(&who), &id)?;
     Ok(json(&List { items: site.bus_history.lock().unwrap_or_else(PoisonError::into_inner).points(&id), next: None }))
 }
@@ -124,9 +170,9 @@ pub(crate) fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
     if who.sees_messages() { status } else { status::without_events(status) }
 }
 
-async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
+async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload, noun: Noun) -> Answer {
     let ChangeQuery { dry_run } = read_query(&request)?;
-    let object = noun_of(&request)?.read(&site, &who, &request, payload).await?;
+    let object = noun.read(&site, &who, &request, payload).await?;
     put(&site, &who, object, None, dry_run).await
 }
 
@@ -134,11 +180,12 @@ async fn change(
     site: Data<AppState>,
     who: Identity,
     request: HttpRequest,
-    name: Path<String>,
+    names: Names,
     payload: Payload,
+    noun: Noun,
 ) -> Answer {
-    let (noun, ChangeQuery { dry_run }) = (noun_of(&request)?, read_query(&request)?);
-    let id = noun.id(&name)?;
+    let ChangeQuery { dry_run } = read_query(&request)?;
+    let id = noun.id(&names.join("/"))?;
     check_version(&request, find(&site.bus_view(&who), &id)?.1)?;
     let object = noun.read(&site, &who, &request, payload).await?;
     if object.id() != id {
@@ -172,8 +219,8 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
     Ok(versioned(if expected.is_some() { StatusCode::OK } else { StatusCode::CREATED }, shown.version, &shown))
 }
 
-async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, name: Path<String>) -> Answer {
-    let (id, ChangeQuery { dry_run }) = (noun_of(&request)?.id(&name)?, read_query(&request)?);
+async fn delete(site: Data<AppState>, who: Identity, request: HttpRequest, names: Names, noun: Noun) -> Answer {
+    let (id, ChangeQuery { dry_run }) = (noun.id(&names.join("/"))?, read_query(&request)?);
     let view = site.bus_view(&who);
     check_version(&request, find(&view, &id)?.1)?;
     who.expect_unshared(&site.context.cluster.view(), &id)?;
@@ -201,10 +248,11 @@ async fn decide(
     site: Data<AppState>,
     who: Identity,
     request: HttpRequest,
-    name: Path<String>,
+    names: Names,
     payload: Payload,
+    noun: Noun,
 ) -> Answer {
-    let (id, ChangeQuery { dry_run }) = (noun_of(&request)?.id(&name)?, read_query(&request)?);
+    let (id, ChangeQuery { dry_run }) = (noun.id(&names.join("/"))?, read_query(&request)?);
     let Decide { target, stop, skip } = read_json(&request, payload).await?;
     let reader = match (id, target) {
         (ObjectId::Rule(rule), Some(target)) => ReaderId::Target { rule, target },

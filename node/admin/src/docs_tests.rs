@@ -118,8 +118,9 @@ fn requests_of_the_page() -> BTreeSet<(String, String)> {
         .collect()
 }
 
+/// `openapi_tests` checks the other direction: the page has each route.
 #[actix_web::test]
-async fn the_page_has_every_request_that_is_served_and_no_other() {
+async fn every_request_of_the_page_is_served() {
     let wanted = requests_of_the_page();
     let paths: Vec<_> = wanted
         .iter()
@@ -142,55 +143,4 @@ async fn the_page_has_every_request_that_is_served_and_no_other() {
     for ((method, path), (status, _, body)) in paths.iter().zip(run(&Fixture::with_a_link(), asks).await) {
         assert_ne!(body["error"]["code"], "CWY-0112", "{method} {path} is on the page and answers {status}");
     }
-    let sources = [
-        include_str!("buses.rs"),
-        include_str!("buses/events.rs"),
-        include_str!("instances.rs"),
-        include_str!("instances/brokers.rs"),
-        include_str!("instances/networks.rs"),
-        include_str!("links.rs"),
-        include_str!("links/drift.rs"),
-        include_str!("links/groups.rs"),
-        include_str!("links/drills.rs"),
-        include_str!("links/operations.rs"),
-        include_str!("links/divergence.rs"),
-        include_str!("links/readiness.rs"),
-        include_str!("links/exposure.rs"),
-        include_str!("buses/targets.rs"),
-        include_str!("sites.rs"),
-        include_str!("sites/decisions.rs"),
-        include_str!("sites/operations.rs"),
-        include_str!("sites/readiness.rs"),
-        include_str!("cluster/nodes.rs"),
-        include_str!("streams.rs"),
-        include_str!("streams/verification.rs"),
-        include_str!("streams/rule_history.rs"),
-        include_str!("streams/preview.rs"),
-        include_str!("streams/failures.rs"),
-        include_str!("streams/retired_queues.rs"),
-        include_str!("streams/partitions.rs"),
-        include_str!("streams/rules.rs"),
-        include_str!("cluster/ready.rs"),
-        include_str!("cluster/status.rs"),
-        include_str!("cluster/upgrade.rs"),
-        include_str!("users.rs"),
-        include_str!("users/session.rs"),
-        include_str!("messages.rs"),
-        include_str!("migrations.rs"),
-        include_str!("links/own_offsets.rs"),
-        include_str!("links/recovery.rs"),
-        include_str!("links/topic_move.rs"),
-        include_str!("overview.rs"),
-        include_str!("streams/history.rs"),
-        include_str!("users/audit.rs"),
-        include_str!("streams/watch.rs"),
-        include_str!("cluster/key_rotation.rs"),
-    ]
-    .concat();
-    // Health checks can also use HEAD.
-    let served = sources.matches(".route(web::").count() - sources.matches(".route(web::head()").count();
-    // Five routes stand once for all objects of buses, one for the three decisions, one for the two histories, and one
-    // for the two ways to close dead letters.
-    let served = served + 5 * (crate::buses::objects::Noun::ALL.len() - 1) + 2 + 1 + 1;
-    assert_eq!(served, wanted.len(), "the page has {wanted:?}");
 }

@@ -12,12 +12,14 @@ pub mod probe;
 pub(crate) mod releases;
 pub(crate) mod rights;
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
+use causeway_api::address::AddressProbe;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
 use causeway_api::hosted::{AlibabaSettings, HostedSettings};
 use causeway_api::instance::{CreateInstance, InstanceView, RocketmqSettings, TestQuery};
+use causeway_api::{InstanceTest, List};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::InstanceIdentity;
@@ -31,23 +33,36 @@ use causeway_runtime::secrets::SecretStore;
 use crate::http::answer::{Answer, Error, RequestFault, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::validate;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/instances/{name:[^/:]+}";
-    config
-        .service(routing::resource("/v1/instances").route(web::get().to(list)).route(web::post().to(create)))
-        .service(routing::resource("/v1/instances:probe").route(web::post().to(probe_address)))
-        .service(routing::resource(&format!("{one}:test")).route(web::post().to(test)))
-        .service(
-            routing::resource(one)
-                .route(web::get().to(show))
-                .route(web::put().to(change))
-                .route(web::delete().to(delete)),
-        )
-        .configure(brokers::routes);
+pub(crate) fn routes() -> Vec<Route> {
+    let mut routes = vec![
+        Route::get("/v1/instances", list, Permission::Viewer).query::<ListQuery>().answer::<List<InstanceView>>(),
+        Route::post("/v1/instances", create, Permission::Admin)
+            .query::<ChangeQuery>()
+            .body::<CreateInstance>()
+            .created::<InstanceView>()
+            .plan::<ChangePlan>(),
+        Route::get("/v1/instances/{name}", show, Permission::Viewer).answer::<InstanceView>(),
+        Route::put("/v1/instances/{name}", change, Permission::Admin)
+            .query::<ChangeQuery>()
+            .body::<CreateInstance>()
+            .answer::<InstanceView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/instances/{name}", delete, Permission::Admin).query::<ChangeQuery>().answer::<ChangePlan>(),
+        Route::post("/v1/instances:probe", probe_address, Permission::Admin)
+            .body::<RocketmqSettings>()
+            .answer::<AddressProbe>(),
+        Route::post("/v1/instances/{name}:test", test, Permission::Operator)
+            .query::<TestQuery>()
+            .answer::<InstanceTest>(),
+    ];
+    routes.extend(brokers::routes());
+    routes
 }
 
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

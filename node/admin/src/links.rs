@@ -16,11 +16,13 @@ pub(crate) mod topic_rights;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
+use causeway_api::List;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
-use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkPlan, PlannedTopic};
+use causeway_api::link::{CreateLink, DeleteLinkQuery, LinkPlan, LinkView, PlannedTopic};
+use causeway_api::verification::VerificationNote;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::{Direction, Link, LinkSpec, Selection};
@@ -42,7 +44,9 @@ use crate::difference::differences;
 use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances::{hosted, releases};
 use crate::links::topic_rights::with_origin;
 use crate::state::{AdminContext, AppState};
@@ -53,22 +57,41 @@ use crate::validate;
 /// Maximum length of a changed value in a plan, in characters.
 const MOST_CHARACTERS: usize = 200;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/links/{name:[^/:]+}";
-    config
-        .configure(recovery::routes)
-        .configure(own_offsets::routes)
-        .configure(topic_move::routes)
-        .service(routing::resource("/v1/links").route(web::get().to(list)).route(web::post().to(create)))
-        .service(routing::resource(&format!("{one}:pause")).route(web::post().to(pause)))
-        .service(routing::resource(&format!("{one}:resume")).route(web::post().to(resume)))
-        .service(routing::resource(&format!("{one}:verified")).route(web::post().to(note_verification)))
-        .service(
-            routing::resource(one)
-                .route(web::get().to(show))
-                .route(web::put().to(change))
-                .route(web::delete().to(delete)),
-        );
+pub(crate) fn routes() -> Vec<Route> {
+    let mut routes = vec![
+        Route::get("/v1/links", list, Permission::Viewer).query::<ListQuery>().answer::<List<LinkView>>(),
+        Route::post("/v1/links", create, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<CreateLink>()
+            .created::<LinkView>()
+            .plan::<LinkPlan>(),
+        Route::get("/v1/links/{name}", show, Permission::Viewer).answer::<LinkView>(),
+        Route::put("/v1/links/{name}", change, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<CreateLink>()
+            .answer::<LinkView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/links/{name}", delete, Permission::Operator)
+            .query::<DeleteLinkQuery>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/links/{name}:pause", pause, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<LinkView>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/links/{name}:resume", resume, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<LinkView>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/links/{name}:verified", note_verification, Permission::Operator)
+            .body::<VerificationNote>()
+            .answer::<ChangePlan>(),
+    ];
+    routes.extend(recovery::routes());
+    routes.extend(own_offsets::routes());
+    routes.extend(topic_move::routes());
+    routes
 }
 
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

@@ -4,8 +4,8 @@ mod counterparts;
 
 use std::collections::BTreeMap;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::List;
 use causeway_api::message::{MessageList, MessagePlace, MessageQuery, MessageTrace, StoredMessage};
 use causeway_core::error_code::ErrorCode;
@@ -22,7 +22,8 @@ use futures::StreamExt as _;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances::clusters::with_cluster;
 use crate::instances::find;
 use crate::state::AppState;
@@ -42,12 +43,16 @@ const CONCURRENT_TOPICS: usize = 8;
 /// Number of entries that a broker returns from its index.
 const INDEX_ENTRIES: usize = 32;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let instance = "/v1/instances/{name:[^/:]+}";
-    config
-        .service(routing::resource(&format!("{instance}/topics")).route(web::get().to(list_topics)))
-        .service(routing::resource(&format!("{instance}/messages")).route(web::get().to(search)))
-        .service(routing::resource(&format!("{instance}/message")).route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/instances/{name}/topics", list_topics, Permission::Operator).answer::<List<String>>(),
+        Route::get("/v1/instances/{name}/messages", search, Permission::Operator)
+            .query::<MessageQuery>()
+            .answer::<MessageList>(),
+        Route::get("/v1/instances/{name}/message", show, Permission::Operator)
+            .query::<MessagePlace>()
+            .answer::<MessageTrace>(),
+    ]
 }
 
 /// A user at an instance.

@@ -2,10 +2,12 @@
 
 use std::time::Instant;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::ChangeQuery;
-use causeway_api::migration::{AssessRequest, FinishRequest, USUAL_BYTES_PER_SECOND, USUAL_QUIET_SECONDS};
+use causeway_api::migration::{
+    AssessRequest, Assessment, FinishRequest, MigrationAccount, Reading, USUAL_BYTES_PER_SECOND, USUAL_QUIET_SECONDS,
+};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::MAXIMUM_LINK_ENTRIES;
 use causeway_dr::migration::{assess, finish};
@@ -16,14 +18,21 @@ use crate::audit_record::record_by;
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::{instances, links};
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource("/v1/migrations/{name:[^/:]+}:assess").route(web::post().to(assess)))
-        .service(routing::resource("/v1/migrations/{name:[^/:]+}:finish").route(web::post().to(finish)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/migrations/{name}:assess", assess, Permission::ClusterOperator)
+            .body::<AssessRequest>()
+            .answer::<Reading<Assessment>>(),
+        Route::post("/v1/migrations/{name}:finish", finish, Permission::ClusterOperator)
+            .query::<ChangeQuery>()
+            .body::<FinishRequest>()
+            .answer::<Reading<MigrationAccount>>(),
+    ]
 }
 
 fn invalid(field: &str, message: impl Into<String>) -> RequestFault {

@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use actix_web::web::{Bytes, Data};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use causeway_api::overview::{Flow, Overview, OverviewQuery, ShownState, StreamOrder, Totals};
 use causeway_api::status::{RaftStatus, StatusQuery, StreamStatus};
 use causeway_core::error_code::ErrorCode;
@@ -23,7 +23,10 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::{language, reasons, routing};
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
+use crate::http::routing::schema::OverviewEvent;
+use crate::http::{language, reasons};
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Row, Survey};
 use crate::state::shared_status::{STREAMS_A_SECOND, revision};
@@ -40,8 +43,13 @@ const MAXIMUM_WATCHERS: (usize, usize) = (128, 100);
 /// Interval at which a watcher looks for a new survey.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/overview").route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/overview", show, Permission::Viewer)
+            .query::<OverviewQuery>()
+            .answer::<Overview>()
+            .answer_as::<OverviewEvent>("text/event-stream"),
+    ]
 }
 
 async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

@@ -25,6 +25,7 @@ use actix_web::middleware::from_fn;
 use actix_web::web::{Data, ServiceConfig};
 use actix_web::{App, HttpRequest, HttpServer, web};
 use causeway_api::status::StatusQuery;
+use causeway_bus::source::webhook;
 use causeway_cluster::transport::TlsFileError;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -38,6 +39,7 @@ use rustix::net::sockopt::set_tcp_user_timeout;
 use crate::cluster::{key_rotation, nodes, status, upgrade};
 use crate::eventbridge::older_sdk;
 use crate::http::answer::{Answer, Error as Refused};
+use crate::http::routing::{self, Route};
 use crate::http::tls::Certificate;
 use crate::http::{guard, language, tls};
 use crate::instances::{self, networks};
@@ -249,44 +251,53 @@ pub(crate) fn routes(config: &mut ServiceConfig, site: &Data<AppState>) {
         )
         .configure(page::routes)
         .configure(error_pages::routes)
-        // Routes are tried in their order, and these get by far the most requests.
-        .configure(crate::buses::events::routes)
+        .service(web::resource(webhook::PATH).to(crate::buses::events::hook))
         .service(web::resource(format!("{}{{action:.+}}", older_sdk::PREFIX)).route(web::post().to(older_sdk::handle)))
-        .configure(status::routes)
-        .configure(crate::cluster::ready::routes)
-        .configure(watch::routes)
-        .configure(crate::overview::routes)
-        .configure(session::routes)
-        .configure(sign_on::routes)
-        .configure(crate::messages::routes)
-        .configure(streams::history::routes)
-        .configure(instances::routes)
-        .configure(networks::routes)
-        .configure(nodes::routes)
-        .configure(key_rotation::routes)
-        .configure(upgrade::routes)
-        .configure(links::routes)
-        .configure(drift::routes)
-        .configure(groups::routes)
-        .configure(drills::routes)
-        .configure(operations::routes)
-        .configure(divergence::routes)
-        .configure(readiness::routes)
-        .configure(crate::sites::routes)
-        .configure(crate::migrations::routes)
-        .configure(partitions::routes)
-        .configure(failures::routes)
-        .configure(retired_queues::routes)
-        .configure(preview::routes)
-        .configure(rule_history::routes)
-        .configure(exposure::routes)
-        .configure(rules::routes)
-        .configure(verification::routes)
-        .configure(streams::routes)
-        .configure(crate::buses::routes)
-        .configure(users::routes)
-        .configure(audit::routes)
+        .configure(|config| routing::register(config, declared()))
         .default_service(web::to(no_such_path));
+}
+
+/// The routes of the API, with those of health checks and of signing in.
+pub(crate) fn declared() -> Vec<Route> {
+    let modules = [
+        // Routes are tried in their order, and these get by far the most requests.
+        crate::buses::events::routes(),
+        status::routes(),
+        crate::cluster::ready::routes(),
+        watch::routes(),
+        crate::overview::routes(),
+        session::routes(),
+        sign_on::routes(),
+        crate::messages::routes(),
+        streams::history::routes(),
+        instances::routes(),
+        networks::routes(),
+        nodes::routes(),
+        key_rotation::routes(),
+        upgrade::routes(),
+        links::routes(),
+        drift::routes(),
+        groups::routes(),
+        drills::routes(),
+        operations::routes(),
+        divergence::routes(),
+        readiness::routes(),
+        crate::sites::routes(),
+        crate::migrations::routes(),
+        partitions::routes(),
+        failures::routes(),
+        retired_queues::routes(),
+        preview::routes(),
+        rule_history::routes(),
+        exposure::routes(),
+        rules::routes(),
+        verification::routes(),
+        streams::routes(),
+        crate::buses::routes(),
+        users::routes(),
+        audit::routes(),
+    ];
+    modules.into_iter().flatten().collect()
 }
 
 async fn no_such_path(request: HttpRequest) -> Answer {

@@ -9,9 +9,10 @@ mod readiness;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
+use causeway_api::List;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
 use causeway_api::operation::OperationView;
 use causeway_api::site::{LinkResult, PutSite, SiteLink, SiteOperationView, SiteView};
@@ -29,28 +30,35 @@ use crate::difference::differences;
 use crate::http::answer::{Answer, Error, RequestFault, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::topic_rights::expect_rights;
 use crate::state::AppState;
-
-/// Path of one site.
-const ONE: &str = "/v1/sites/{name:[^/:]+}";
 
 /// Maximum length of a changed value in a plan, in characters.
 const MOST_CHARACTERS: usize = 1_000;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .configure(decisions::routes)
-        .configure(operations::routes)
-        .configure(readiness::routes)
-        .service(routing::resource("/v1/sites").route(web::get().to(list)).route(web::post().to(create)))
-        .service(
-            routing::resource(ONE)
-                .route(web::get().to(show))
-                .route(web::put().to(change))
-                .route(web::delete().to(delete)),
-        );
+pub(crate) fn routes() -> Vec<Route> {
+    let mut routes = vec![
+        Route::get("/v1/sites", list, Permission::Viewer).query::<ListQuery>().answer::<List<SiteView>>(),
+        Route::post("/v1/sites", create, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<PutSite>()
+            .created::<SiteView>()
+            .plan::<ChangePlan>(),
+        Route::get("/v1/sites/{name}", show, Permission::Viewer).answer::<SiteView>(),
+        Route::put("/v1/sites/{name}", change, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<PutSite>()
+            .answer::<SiteView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/sites/{name}", delete, Permission::Operator).query::<ChangeQuery>().answer::<ChangePlan>(),
+    ];
+    routes.extend(decisions::routes());
+    routes.extend(operations::routes());
+    routes.extend(readiness::routes());
+    routes
 }
 
 async fn list(app: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

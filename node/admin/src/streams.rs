@@ -21,11 +21,13 @@ pub(crate) mod trial;
 pub(crate) mod verification;
 pub(crate) mod watch;
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
+use causeway_api::status::StatusQuery;
 use causeway_api::stream::{CreateStream, StreamView};
+use causeway_api::{List, StreamPlan, StreamStatus};
 use causeway_core::command::{Command, ExpectedStream};
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
@@ -38,27 +40,44 @@ use causeway_runtime::status::survey::{StreamSurvey, survey_one};
 use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::permission::expect_whole;
+use crate::http::paging;
+use crate::http::permission::{Permission, expect_whole};
+use crate::http::routing::Route;
 use crate::http::scope::ends;
-use crate::http::{paging, routing};
 use crate::instances::hosted;
 use crate::state::AppState;
 use crate::streams::change::differences;
 use crate::validate;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/streams/{name:[^/:]+}";
-    config
-        .service(routing::resource("/v1/streams").route(web::get().to(list)).route(web::post().to(create)))
-        .service(routing::resource(&format!("{one}:pause")).route(web::post().to(pause)))
-        .service(routing::resource(&format!("{one}:resume")).route(web::post().to(resume)))
-        .service(routing::resource(&format!("{one}:status")).route(web::get().to(status::show)))
-        .service(
-            routing::resource(one)
-                .route(web::get().to(show))
-                .route(web::put().to(change))
-                .route(web::delete().to(delete)),
-        );
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/streams", list, Permission::Viewer).query::<ListQuery>().answer::<List<StreamView>>(),
+        Route::post("/v1/streams", create, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<CreateStream>()
+            .created::<StreamView>()
+            .plan::<StreamPlan>(),
+        Route::get("/v1/streams/{name}", show, Permission::Viewer).answer::<StreamView>(),
+        Route::put("/v1/streams/{name}", change, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<CreateStream>()
+            .answer::<StreamView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/streams/{name}", delete, Permission::Operator).query::<ChangeQuery>().answer::<ChangePlan>(),
+        Route::post("/v1/streams/{name}:pause", pause, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<StreamView>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/streams/{name}:resume", resume, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<StreamView>()
+            .plan::<ChangePlan>(),
+        Route::get("/v1/streams/{name}:status", status::show, Permission::Viewer)
+            .query::<StatusQuery>()
+            .answer::<StreamStatus>(),
+    ]
 }
 
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

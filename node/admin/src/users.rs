@@ -8,11 +8,12 @@ use std::ops::RangeInclusive;
 
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use causeway_api::List;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
-use causeway_api::user::{Assume, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
+use causeway_api::user::{Assume, IdentityView, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -30,8 +31,10 @@ use crate::http::auth::{draw_token, token_hash};
 use crate::http::body::{read_json, read_query};
 use crate::http::cookies::no_random_bytes;
 use crate::http::identity::Identity;
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::http::sessions::Session;
-use crate::http::{paging, routing};
 use crate::state::AppState;
 
 /// Valid lifetimes of temporary credentials, in seconds.
@@ -43,26 +46,32 @@ const TOPICS_SINCE: u16 = 6;
 /// Default lifetime of temporary credentials, in seconds.
 const USUAL_SESSION_SECONDS: u64 = 3_600;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/users/{name:[^/:]+}";
-    let keys = format!("{one}/access-keys");
-    config
-        .service(routing::resource("/v1/identity").route(web::get().to(who)))
-        .service(routing::resource("/v1/identity:assume").route(web::post().to(assume)))
-        .service(routing::resource("/v1/users").route(web::get().to(list)).route(web::post().to(create)))
-        .service(
-            routing::resource(&format!("{one}:token"))
-                .route(web::post().to(give_token))
-                .route(web::delete().to(take_token)),
-        )
-        .service(routing::resource(&keys).route(web::post().to(give_key)))
-        .service(routing::resource(&format!("{keys}/{{id:[^/:]+}}")).route(web::delete().to(take_key)))
-        .service(
-            routing::resource(one)
-                .route(web::get().to(show))
-                .route(web::put().to(change))
-                .route(web::delete().to(delete)),
-        );
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/identity", who, Permission::Viewer).answer::<IdentityView>(),
+        Route::post("/v1/identity:assume", assume, Permission::Viewer)
+            .body::<Assume>()
+            .created::<TemporaryCredentials>(),
+        Route::get("/v1/users", list, Permission::Admin).query::<ListQuery>().answer::<List<UserView>>(),
+        Route::post("/v1/users", create, Permission::Credentials)
+            .query::<ChangeQuery>()
+            .body::<PutUser>()
+            .created::<UserView>()
+            .plan::<ChangePlan>(),
+        Route::get("/v1/users/{name}", show, Permission::Admin).answer::<UserView>(),
+        Route::put("/v1/users/{name}", change, Permission::Credentials)
+            .query::<ChangeQuery>()
+            .body::<PutUser>()
+            .answer::<UserView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/users/{name}", delete, Permission::Credentials)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/users/{name}:token", give_token, Permission::Credentials).created::<NewToken>(),
+        Route::delete("/v1/users/{name}:token", take_token, Permission::Credentials).answer::<ChangePlan>(),
+        Route::post("/v1/users/{name}/access-keys", give_key, Permission::Credentials).created::<NewAccessKey>(),
+        Route::delete("/v1/users/{name}/access-keys/{id}", take_key, Permission::Credentials).answer::<ChangePlan>(),
+    ]
 }
 
 async fn who(identity: Identity) -> Answer {

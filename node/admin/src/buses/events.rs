@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use actix_web::web::{self, Data, Path, Payload};
+use actix_web::web::{Data, Path, Payload};
 use causeway_api::bus_event::{CancelReplay, EventQuery, EventView, PutEventsAnswer, StartReplay};
 use causeway_api::change::ChangeQuery;
 use causeway_api::{ChangePlan, List};
@@ -30,21 +30,35 @@ use super::objects::{self, Noun};
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_decoded, read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{reverse_proxy, routing};
+use crate::http::permission::Permission;
+use crate::http::reverse_proxy;
+use crate::http::routing::Route;
+use crate::http::routing::schema::CloudEvents;
 use crate::state::AppState;
 
 const USUAL_EVENTS: u32 = 100;
 const MOST_WARNINGS: usize = 20;
 const MOST_EVENTS: u32 = 1_000;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(
-            routing::resource("/v1/buses/{name:[^/:]+}/events").route(web::post().to(put)).route(web::get().to(list)),
-        )
-        .service(routing::resource("/v1/buses/{name:[^/:]+}:replay").route(web::post().to(replay)))
-        .service(routing::resource("/v1/buses/{name:[^/:]+}:cancel-replay").route(web::post().to(cancel_replay)))
-        .service(web::resource(webhook::PATH).to(hook));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/buses/{name}/events", put, Permission::Operator)
+            .puts_events()
+            .query::<ChangeQuery>()
+            .body::<CloudEvents>()
+            .answer::<PutEventsAnswer>(),
+        Route::get("/v1/buses/{name}/events", list, Permission::BusOperator)
+            .query::<EventQuery>()
+            .answer::<List<EventView>>(),
+        Route::post("/v1/buses/{name}:replay", replay, Permission::BusOperator)
+            .query::<ChangeQuery>()
+            .body::<StartReplay>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/buses/{name}:cancel-replay", cancel_replay, Permission::BusOperator)
+            .query::<ChangeQuery>()
+            .body::<CancelReplay>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 /// The bus to which a user may put events. Users who are limited to some names or topics may use those.
@@ -146,7 +160,7 @@ async fn store(site: &AppState, bus: &BusSpec, events: &[NewEvent], warnings: Ve
     }
 }
 
-async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> Answer {
+pub(crate) async fn hook(site: Data<AppState>, request: HttpRequest, payload: Payload) -> Answer {
     let headers = request
         .headers()
         .iter()

@@ -44,9 +44,6 @@ pub(crate) enum Noun {
 }
 
 impl Noun {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Bus, Self::Source, Self::Rule, Self::Connection, Self::Destination, Self::Secret, Self::Stream];
-
     pub(crate) fn of(id: &ObjectId) -> Self {
         match id {
             ObjectId::Bus(_) => Self::Bus,
@@ -56,18 +53,6 @@ impl Noun {
             ObjectId::Destination(_) => Self::Destination,
             ObjectId::Secret(_) => Self::Secret,
             ObjectId::Stream(_) => Self::Stream,
-        }
-    }
-
-    pub(crate) fn path(self) -> &'static str {
-        match self {
-            Self::Bus => "/v1/buses",
-            Self::Source => "/v1/sources",
-            Self::Rule => "/v1/rules",
-            Self::Connection => "/v1/connections",
-            Self::Destination => "/v1/destinations",
-            Self::Secret => "/v1/secrets",
-            Self::Stream => "/v1/event-streams",
         }
     }
 

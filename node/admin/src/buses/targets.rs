@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use actix_web::HttpRequest;
-use actix_web::web::{self, Data, Payload};
+use actix_web::web::{Data, Payload};
+use causeway_api::List;
 use causeway_api::bus::{TargetTest, TestTarget};
 use causeway_api::change::ChangeQuery;
-use causeway_api::dead_letter::{CloseDeadLetters, DeadLetterQuery};
+use causeway_api::dead_letter::{CloseDeadLetters, DeadLetterQuery, DeadLettersClosed, EventDeadLetter};
 use causeway_bus::dead_letters::{Letters, PAGE};
 use causeway_core::bus::{BusCommand, BusRefusal, Decision, Object, ReaderId, RuleId, TargetSpec};
 use causeway_core::command::Command;
@@ -20,22 +21,30 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::cookies::later;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
 /// Timeouts of a health check: on request, and in a dry run.
 const TEST_TIMEOUT: Duration = Duration::from_secs(15);
 const PLAN_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource("/v1/targets:test").route(web::post().to(test)))
-        .service(routing::resource("/v1/dead-letters").route(web::get().to(list)));
-    for (path, decision) in [("/v1/dead-letters:resend", Decision::Retry), ("/v1/dead-letters:discard", Decision::Skip)]
-    {
-        let handler = move |site, who, request, payload| close(site, who, request, payload, decision);
-        config.service(routing::resource(path).route(web::post().to(handler)));
-    }
+pub(super) fn routes() -> Vec<Route> {
+    let closing = |decision| move |site, who, request, payload| close(site, who, request, payload, decision);
+    vec![
+        Route::post("/v1/targets:test", test, Permission::BusOperator).body::<TestTarget>().answer::<TargetTest>(),
+        Route::get("/v1/dead-letters", list, Permission::BusOperator)
+            .query::<DeadLetterQuery>()
+            .answer::<List<EventDeadLetter>>(),
+        Route::post("/v1/dead-letters:resend", closing(Decision::Retry), Permission::BusOperator)
+            .query::<ChangeQuery>()
+            .body::<CloseDeadLetters>()
+            .answer::<DeadLettersClosed>(),
+        Route::post("/v1/dead-letters:discard", closing(Decision::Skip), Permission::BusOperator)
+            .query::<ChangeQuery>()
+            .body::<CloseDeadLetters>()
+            .answer::<DeadLettersClosed>(),
+    ]
 }
 
 /// The user's target `BUS/RULE/ID`, or that of an event stream.

@@ -22,7 +22,8 @@ use causeway_runtime::secrets::SecretStore;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::{AdminContext, AppState};
 
 /// Maximum time that a request waits until all secrets are sealed with the new key.
@@ -35,8 +36,12 @@ const PAUSE: Duration = Duration::from_millis(200);
 const ENDS: &str = "temporary credentials end; backups that were taken before need the old key: keep a copy of the old \
                     secret.key with them";
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/cluster/sealing-key:rotate").route(web::post().to(rotate)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/cluster/sealing-key:rotate", rotate, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 async fn rotate(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

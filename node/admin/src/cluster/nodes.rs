@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use causeway_api::change::{ChangePlan, ChangeQuery, List};
 use causeway_api::node::{
     BackupQuery, ChangedNode, IssueJoinToken, JoinTokenAnswer, MoveView, NodeList, NodeView, StrangeMember,
@@ -25,7 +25,8 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::auth::{draw_token, token_hash};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::{AdminContext, AppState, Member, NoBackup, NoTransfer};
 
 /// Header of a backup: log index up to which it is at least complete.
@@ -40,20 +41,38 @@ pub const MAY_BE_STALE: &str = "causeway-may-be-stale";
 /// Valid lifetimes of a join token, in seconds: one minute to one week.
 const TOKEN_SECONDS: std::ops::RangeInclusive<u64> = 60..=604_800;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/nodes/{name:[^/:]+}";
-    let verb = |verb: &str| routing::resource(&format!("{one}:{verb}"));
-    config
-        .service(routing::resource("/v1/nodes").route(web::get().to(list)))
-        .service(verb("promote").route(web::post().to(promote)))
-        .service(verb("demote").route(web::post().to(demote)))
-        .service(verb("drain").route(web::post().to(drain)))
-        .service(verb("undrain").route(web::post().to(undrain)))
-        .service(routing::resource(one).route(web::get().to(show)).route(web::delete().to(remove)))
-        .service(routing::resource("/v1/cluster/join-tokens").route(web::post().to(issue_token)))
-        .service(routing::resource("/v1/cluster/backup").route(web::get().to(backup)))
-        .service(routing::resource("/v1/cluster/moves").route(web::get().to(moves)))
-        .service(routing::resource("/v1/cluster/leader").route(web::post().to(transfer_leader)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/nodes", list, Permission::Viewer).answer::<NodeList>(),
+        Route::get("/v1/nodes/{name}", show, Permission::Viewer).answer::<NodeView>(),
+        Route::delete("/v1/nodes/{name}", remove, Permission::Admin).query::<ChangeQuery>().answer::<ChangePlan>(),
+        Route::post("/v1/nodes/{name}:promote", promote, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangedNode>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/nodes/{name}:demote", demote, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangedNode>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/nodes/{name}:drain", drain, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangedNode>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/nodes/{name}:undrain", undrain, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangedNode>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/cluster/join-tokens", issue_token, Permission::Credentials)
+            .body::<IssueJoinToken>()
+            .created::<JoinTokenAnswer>(),
+        Route::get("/v1/cluster/backup", backup, Permission::Admin)
+            .query::<BackupQuery>()
+            .answer_as::<String>("application/octet-stream"),
+        Route::get("/v1/cluster/moves", moves, Permission::Viewer).answer::<List<MoveView>>(),
+        Route::post("/v1/cluster/leader", transfer_leader, Permission::Admin)
+            .body::<TransferLeader>()
+            .answer::<NodeList>(),
+    ]
 }
 
 async fn list(site: Data<AppState>) -> Answer {

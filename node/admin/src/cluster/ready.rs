@@ -2,23 +2,24 @@
 
 use std::sync::atomic::Ordering;
 
+use actix_web::HttpResponse;
 use actix_web::web::Data;
-use actix_web::{HttpResponse, web};
 use causeway_api::NodeView;
 use causeway_api::node_figures::{LeaseState, NodeLiveness};
 use causeway_replication::clock;
 
 use crate::cluster::nodes;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(crate) const PATH: &str = "/readyz";
+const PATH: &str = "/readyz";
 
 /// Time after a start for which a node waits until all others reach it, in milliseconds.
 const LONGEST_WAIT: i64 = 300_000;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource(PATH).route(web::get().to(ready)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get(PATH, ready, Permission::Public)]
 }
 
 async fn ready(site: Data<AppState>) -> HttpResponse {

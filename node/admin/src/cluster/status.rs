@@ -28,18 +28,24 @@ use crate::cluster::{nodes, upgrade};
 use crate::http::answer::{Answer, Error, json, takes_gzip};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::{language, reasons, routing};
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
+use crate::http::{language, reasons};
 use crate::state::history::History;
 use crate::state::shared_status::Written;
 use crate::state::{AdminContext, AppState};
 use crate::streams::status::{statuses, total_rate, worst_rpo};
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource("/v1/status").route(web::get().to(show)))
-        .service(routing::resource("/v1/version").route(web::get().to(version)))
-        .service(routing::resource("/metrics").route(web::get().to(metrics)))
-        .service(routing::resource("/healthz").route(web::get().to(health)).route(web::head().to(health)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/status", show, Permission::Viewer).query::<StatusQuery>().answer::<StatusAnswer>(),
+        Route::get("/v1/version", version, Permission::Viewer).answer::<VersionAnswer>(),
+        Route::get("/metrics", metrics, Permission::ClusterViewer)
+            .query::<MetricsQuery>()
+            .answer_as::<String>("text/plain"),
+        Route::get("/healthz", health, Permission::Public),
+        Route::head("/healthz", health, Permission::Public),
+    ]
 }
 
 async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
@@ -90,6 +96,7 @@ async fn version(site: Data<AppState>) -> Answer {
 }
 
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 struct MetricsQuery {
     /// Returns one series per source queue instead of one per stream.

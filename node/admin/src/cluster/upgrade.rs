@@ -3,8 +3,8 @@
 //! Until then, all nodes write their log, snapshots and backups in the forms of the previous version, so that each of
 //! them can go back to the previous build.
 
+use actix_web::HttpRequest;
 use actix_web::web::Data;
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::node::Upgrade;
 use causeway_core::command::{CURRENT_VERSION, Command};
@@ -15,11 +15,16 @@ use crate::cluster::node_changes::would_be_refused;
 use crate::http::answer::{Answer, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/cluster/upgrade:finish").route(web::post().to(finish)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/cluster/upgrade:finish", finish, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 /// Upgrade that has begun: a node supports a later version than the cluster uses.

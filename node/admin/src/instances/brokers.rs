@@ -1,7 +1,7 @@
 //! `/v1/instances/NAME/brokers/BROKER`: decisions about brokers that cannot be recognised by what they store.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::instance::RenameBrokerQuery;
 use causeway_core::command::{BrokerChange, CURRENT_VERSION, Command, Envelope, RenamedBroker};
@@ -16,15 +16,20 @@ use causeway_runtime::supervisor::recognition::is_used;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances::find;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/instances/{name:[^/:]+}/brokers/{broker:[^/:]+}";
-    config
-        .service(routing::resource(&format!("{one}:accept")).route(web::post().to(accept)))
-        .service(routing::resource(&format!("{one}:rename")).route(web::post().to(rename)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/instances/{name}/brokers/{broker}:accept", accept, Permission::Admin)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/instances/{name}/brokers/{broker}:rename", rename, Permission::Admin)
+            .query::<RenameBrokerQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 /// Records a broker without the messages that identified its previous store.

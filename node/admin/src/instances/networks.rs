@@ -1,8 +1,9 @@
 //! `/v1/networks`: paths through which nodes reach instances that are not directly accessible.
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
+use causeway_api::List;
 use causeway_api::change::{ChangePlan, ChangeQuery, ListQuery};
 use causeway_api::network::{NetworkView, PutNetwork};
 use causeway_core::command::Command;
@@ -16,17 +17,28 @@ use causeway_dr::text::counted;
 use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::validate;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/networks").route(web::get().to(list)).route(web::post().to(create))).service(
-        routing::resource("/v1/networks/{name:[^/:]+}")
-            .route(web::get().to(show))
-            .route(web::put().to(change))
-            .route(web::delete().to(delete)),
-    );
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/networks", list, Permission::Viewer).query::<ListQuery>().answer::<List<NetworkView>>(),
+        Route::post("/v1/networks", create, Permission::Admin)
+            .query::<ChangeQuery>()
+            .body::<PutNetwork>()
+            .created::<NetworkView>()
+            .plan::<ChangePlan>(),
+        Route::get("/v1/networks/{name}", show, Permission::Viewer).answer::<NetworkView>(),
+        Route::put("/v1/networks/{name}", change, Permission::Admin)
+            .query::<ChangeQuery>()
+            .body::<PutNetwork>()
+            .answer::<NetworkView>()
+            .plan::<ChangePlan>(),
+        Route::delete("/v1/networks/{name}", delete, Permission::Admin).query::<ChangeQuery>().answer::<ChangePlan>(),
+    ]
 }
 
 async fn list(site: Data<AppState>, request: HttpRequest) -> Answer {

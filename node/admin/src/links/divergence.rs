@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::link::Divergence;
 use causeway_core::link::Link;
@@ -15,19 +15,24 @@ use causeway_dr::moves::divergence::{
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances;
 use crate::instances::clusters::with_cluster;
 use crate::links::find;
 use crate::state::{AdminContext, AppState};
 use crate::streams::copy_plan::{connect, unreachable, within_time};
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let divergence = "/v1/links/{name:[^/:]+}/divergence";
-    config
-        .service(routing::resource(divergence).route(web::get().to(show)))
-        .service(routing::resource(&format!("{divergence}:drop")).route(web::post().to(drop_all)))
-        .service(routing::resource(&format!("{divergence}:copy")).route(web::post().to(copy_all)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/links/{name}/divergence", show, Permission::Viewer).answer::<Divergence>(),
+        Route::post("/v1/links/{name}/divergence:drop", drop_all, Permission::Operator)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/links/{name}/divergence:copy", copy_all, Permission::Operator)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::acl_file::{AclFile, AlignRequest, name_and_right};
 use causeway_api::drift::{AlignQuery, AlignResult, AlignedDifference, Alignment, DifferenceView, Drift, DriftQuery};
 use causeway_core::error_code::ErrorCode;
@@ -24,17 +24,21 @@ use causeway_replication::request_error::RequestError;
 use crate::http::answer::{Answer, Error, RequestFault, check_version, json};
 use crate::http::body::{MAXIMUM_BODY_BYTES, parse_json, read_bytes, read_query};
 use crate::http::identity::Identity;
-use crate::http::permission::expect_whole;
-use crate::http::routing;
+use crate::http::permission::{Permission, expect_whole};
+use crate::http::routing::Route;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/links/{name:[^/:]+}";
-    config
-        .service(routing::resource(&format!("{one}/drift")).route(web::get().to(show)))
-        .service(routing::resource(&format!("{one}:align")).route(web::post().to(align)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/links/{name}/drift", show, Permission::Viewer).query::<DriftQuery>().answer::<Drift>(),
+        Route::post("/v1/links/{name}:align", align, Permission::Operator)
+            .if_match()
+            .query::<AlignQuery>()
+            .optional_body::<AlignRequest>()
+            .answer::<Alignment>(),
+    ]
 }
 
 /// Queries both instances, so every node can respond.

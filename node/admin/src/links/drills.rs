@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::drill::{EndDrillQuery, StartDrill};
+use causeway_api::drill::{Drill, EndDrillQuery, StartDrill};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
@@ -22,17 +22,25 @@ use crate::audit_record::record_by;
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
 use crate::streams::copy_plan::within_time;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let drill = "/v1/links/{name:[^/:]+}/drill";
-    config
-        .service(routing::resource(&format!("{drill}:end")).route(web::post().to(end)))
-        .service(routing::resource(drill).route(web::get().to(show)).route(web::post().to(start)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/links/{name}/drill", show, Permission::Viewer).answer::<Drill>(),
+        Route::post("/v1/links/{name}/drill", start, Permission::Operator)
+            .query::<ChangeQuery>()
+            .body::<StartDrill>()
+            .answer::<Drill>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/links/{name}/drill:end", end, Permission::Operator)
+            .query::<EndDrillQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

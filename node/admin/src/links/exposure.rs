@@ -4,7 +4,6 @@
 
 use std::sync::PoisonError;
 
-use actix_web::web;
 use actix_web::web::{Data, Path};
 use causeway_api::link::Exposure;
 use causeway_core::ids::Timestamp;
@@ -15,12 +14,13 @@ use causeway_runtime::status::survey::survey;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::find;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/links/{name:[^/:]+}/exposure").route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/links/{name}/exposure", show, Permission::Viewer).answer::<Exposure>()]
 }
 
 async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

@@ -1,9 +1,10 @@
 //! `/v1/links/NAME/groups`: progress of consumer groups at the target of a link, and the instance where each is
 //! consumed.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
+use causeway_api::link::GroupList;
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_dr::group_list::{expect_kept, groups, looks};
@@ -16,16 +17,19 @@ use causeway_replication::request_error::{RequestError, code_of};
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let groups = "/v1/links/{name:[^/:]+}/groups";
-    config
-        .service(routing::resource(groups).route(web::get().to(list)))
-        .service(routing::resource(&format!("{groups}/{{group:[^/:]+}}:follow")).route(web::post().to(follow)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/links/{name}/groups", list, Permission::Viewer).answer::<GroupList>(),
+        Route::post("/v1/links/{name}/groups/{group}:follow", follow, Permission::Operator)
+            .query::<ChangeQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 /// Queries both instances, so every node can respond.

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::operation::{FailoverQuery, SwitchoverQuery};
+use causeway_api::link::LinkView;
+use causeway_api::operation::{FailoverQuery, MovePlan, SwitchoverQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
@@ -23,7 +24,8 @@ use causeway_dr::text::joined;
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::topic_rights::expect_rights;
 use crate::links::{answer, find};
 use crate::state::AppState;
@@ -34,12 +36,24 @@ const MAXIMUM_ROUTE_SECONDS: u32 = 3_600;
 /// Maximum length of the name of a fenced user, in bytes.
 const MAXIMUM_USER_BYTES: usize = 128;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/links/{name:[^/:]+}";
-    config
-        .service(routing::resource(&format!("{one}:switchover")).route(web::post().to(switchover)))
-        .service(routing::resource(&format!("{one}:failover")).route(web::post().to(failover)))
-        .service(routing::resource(&format!("{one}:abort")).route(web::post().to(abort)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/links/{name}:switchover", switchover, Permission::Operator)
+            .if_match()
+            .query::<SwitchoverQuery>()
+            .answer::<LinkView>()
+            .plan::<MovePlan>(),
+        Route::post("/v1/links/{name}:failover", failover, Permission::Operator)
+            .if_match()
+            .query::<FailoverQuery>()
+            .answer::<LinkView>()
+            .plan::<MovePlan>(),
+        Route::post("/v1/links/{name}:abort", abort, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<LinkView>()
+            .plan::<ChangePlan>(),
+    ]
 }
 
 async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,8 +1,8 @@
 //! `/v1/links/NAME:translate-offsets`.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
-use causeway_api::own_offsets::{MAXIMUM_OFFSETS, TranslateOffsets};
+use causeway_api::own_offsets::{MAXIMUM_OFFSETS, TranslateOffsets, TranslatedOffsets};
 use causeway_core::error_code::ErrorCode;
 use causeway_dr::own_offsets::translate;
 
@@ -10,11 +10,16 @@ use super::find;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_json;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/links/{name:[^/:]+}:translate-offsets").route(web::post().to(offsets)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/links/{name}:translate-offsets", offsets, Permission::Operator)
+            .body::<TranslateOffsets>()
+            .answer::<TranslatedOffsets>(),
+    ]
 }
 
 async fn offsets(

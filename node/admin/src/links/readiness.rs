@@ -1,8 +1,10 @@
 //! `/v1/links/NAME/readiness`, `/clients` and `/moves`: whether the standby could take over now, who would have to
 //! move, and who has arrived.
 
-use actix_web::web;
 use actix_web::web::{Data, Path};
+use causeway_api::clients::ClientList;
+use causeway_api::moves::MoveList;
+use causeway_api::readiness::Readiness;
 use causeway_dr::clients::Clients;
 use causeway_dr::readiness::assess;
 use causeway_dr::roll_call::report;
@@ -10,14 +12,17 @@ use causeway_replication::clock;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::find;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/links/{name:[^/:]+}/readiness").route(web::get().to(show)));
-    config.service(routing::resource("/v1/links/{name:[^/:]+}/clients").route(web::get().to(clients)));
-    config.service(routing::resource("/v1/links/{name:[^/:]+}/moves").route(web::get().to(moves)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/links/{name}/readiness", show, Permission::Viewer).answer::<Readiness>(),
+        Route::get("/v1/links/{name}/clients", clients, Permission::Viewer).answer::<ClientList>(),
+        Route::get("/v1/links/{name}/moves", moves, Permission::Viewer).answer::<MoveList>(),
+    ]
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, RefillQuery};
 use causeway_api::instance::ReplaceQuery;
 use causeway_core::command::Command;
@@ -27,17 +27,24 @@ use super::topic_rights::expect_rights;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances;
 use crate::state::AppState;
 
 /// Timeout for listing topics. Without the list, the link leaves out conflicting topics when it finds them.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource("/v1/links/{name:[^/:]+}:refill").route(web::post().to(refill)))
-        .service(routing::resource("/v1/instances/{name:[^/:]+}:replace").route(web::post().to(replace)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/links/{name}:refill", refill, Permission::Operator)
+            .if_match()
+            .query::<RefillQuery>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/instances/{name}:replace", replace, Permission::Admin)
+            .query::<ReplaceQuery>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

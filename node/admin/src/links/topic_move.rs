@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::link::CreateLink;
 use causeway_api::topic_move::MoveTopics;
@@ -22,12 +22,19 @@ use super::{find, settings_sync};
 use crate::http::answer::{Answer, Error, check_version, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::validate;
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/links/{name:[^/:]+}:move-topics").route(web::post().to(move_topics)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/links/{name}:move-topics", move_topics, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .body::<MoveTopics>()
+            .answer::<ChangePlan>(),
+    ]
 }
 
 async fn move_topics(

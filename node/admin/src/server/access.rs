@@ -18,17 +18,18 @@ use crate::eventbridge::older_sdk;
 use crate::http::answer::Error;
 use crate::http::auth::{Credentials, address_of, owner, token_of};
 use crate::http::identity::Identity;
-use crate::http::{permission, reasons, reverse_proxy};
+use crate::http::permission::Needs;
+use crate::http::routing::Permissions;
+use crate::http::{reasons, reverse_proxy};
 use crate::server::page;
 use crate::state::{AdminContext, AppState};
-use crate::users::{session, sign_on};
 
 /// Middleware that authenticates and authorises requests, and keeps quotes of messages from viewers.
 pub(crate) async fn require_token<B: MessageBody + 'static>(
     request: ServiceRequest,
     next: Next<B>,
 ) -> Result<ServiceResponse<BoxBody>, actix_web::Error> {
-    let decision = if is_open(request.path()) { Ok(()) } else { decide(&request) };
+    let decision = if is_open(&request) { Ok(()) } else { decide(&request) };
     let is_viewer = request.extensions().get::<Identity>().is_some_and(|who| !who.sees_messages());
     match decision {
         // Other requests of a viewer bring their own message.
@@ -38,17 +39,18 @@ pub(crate) async fn require_token<B: MessageBody + 'static>(
     }
 }
 
-/// Paths that need no token: they reveal nothing about streams or instances, or verify a signature or a token of
-/// their own.
-fn is_open(path: &str) -> bool {
+/// True for requests that need no token: public routes, pages, which reveal nothing about streams or instances, and
+/// paths that verify a signature or a token of their own.
+fn is_open(request: &ServiceRequest) -> bool {
+    let path = request.path();
     let has_own_proof = path == webhook::PATH || path.starts_with(older_sdk::PREFIX);
-    let signs_in = [session::PATH, sign_on::START, sign_on::CALLBACK].contains(&path);
-    let is_probe = ["/healthz", crate::cluster::ready::PATH].contains(&path);
-    is_probe || signs_in || has_own_proof || page::is_page(path) || error_pages::is_page(path)
+    let is_public = request.app_data::<Permissions>().is_some_and(|routes| routes.is_public(request));
+    is_public || has_own_proof || page::is_page(path) || error_pages::is_page(path)
 }
 
 fn decide(request: &ServiceRequest) -> Result<(), Error> {
-    let Some(site) = request.app_data::<web::Data<AppState>>() else {
+    let (Some(site), Some(routes)) = (request.app_data::<web::Data<AppState>>(), request.app_data::<Permissions>())
+    else {
         return Err(Error::Unauthenticated);
     };
     let address = address_of(request.request());
@@ -62,12 +64,10 @@ fn decide(request: &ServiceRequest) -> Result<(), Error> {
         Some(session @ Credentials::Session(_)) => site.identity(&session).ok_or(Error::Unauthenticated)?,
         _ => site.gate.check(address, header, now, known)?,
     };
-    // The broker limits the rate of events.
-    let puts_events = permission::puts_events(request.method(), request.match_info().as_str());
+    let Needs { permission, puts_events } = routes.needs(request);
     let identity = if puts_events { identity } else { site.gate.admit(identity, now)? }
         .asking_from(reverse_proxy::client(request.request()));
-    // Uses the text that routes are matched with. The raw path may contain percent-encoded letters.
-    permission::check(&identity, request.method(), request.match_info().as_str())?;
+    permission.check(&identity)?;
     request.extensions_mut().insert(identity);
     // A plan would promise a change that cannot be made.
     if request.query_string().split('&').any(|parameter| parameter == "dry_run=true")
@@ -78,3 +78,7 @@ fn decide(request: &ServiceRequest) -> Result<(), Error> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+#[path = "access_tests.rs"]
+mod tests;

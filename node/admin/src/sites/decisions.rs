@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::site::{RetrySiteQuery, SkipSiteQuery};
+use causeway_api::site::{RetrySiteQuery, SiteView, SkipSiteQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
@@ -17,18 +17,32 @@ use causeway_dr::judge::Consent;
 use causeway_dr::sites::preview::LinkPlans;
 
 use super::operations::refuse_for;
-use super::{ONE, commit, find_to_operate, named_links};
+use super::{commit, find_to_operate, named_links};
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource(&format!("{ONE}:retry")).route(web::post().to(retry)))
-        .service(routing::resource(&format!("{ONE}:skip")).route(web::post().to(skip)))
-        .service(routing::resource(&format!("{ONE}:abort")).route(web::post().to(abort)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/sites/{name}:retry", retry, Permission::Operator)
+            .if_match()
+            .query::<RetrySiteQuery>()
+            .answer::<SiteView>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/sites/{name}:skip", skip, Permission::Operator)
+            .if_match()
+            .query::<SkipSiteQuery>()
+            .answer::<SiteView>()
+            .plan::<ChangePlan>(),
+        Route::post("/v1/sites/{name}:abort", abort, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .answer::<SiteView>()
+            .plan::<ChangePlan>(),
+    ]
 }
 
 /// The named links, or all blocked ones.

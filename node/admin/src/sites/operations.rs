@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use actix_web::HttpRequest;
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::ChangeQuery;
-use causeway_api::site::{MoveSiteQuery, SitePlan, SitePreview};
+use causeway_api::site::{MoveSiteQuery, SitePlan, SitePreview, SiteView};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::OperationKind;
@@ -18,22 +18,37 @@ use causeway_dr::moves::plan::switchover::USUAL_ROUTE_SECONDS;
 use causeway_dr::sites::preview::{self, LinkPlans};
 use causeway_replication::clock;
 
-use super::{ONE, answer, find_to_operate, named_links, plans};
+use super::{answer, find_to_operate, named_links, plans};
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::links::operations::expect_majority;
 use crate::state::AppState;
 
 /// Maximum time to wait for producers or for a stage, in seconds.
 const MAXIMUM_SECONDS: u32 = 3_600;
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource(&format!("{ONE}:switchover")).route(web::post().to(switchover)))
-        .service(routing::resource(&format!("{ONE}:failover")).route(web::post().to(failover)))
-        .service(routing::resource(&format!("{ONE}:apply")).route(web::post().to(apply)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/sites/{name}:switchover", switchover, Permission::Operator)
+            .if_match()
+            .query::<MoveSiteQuery>()
+            .answer::<SiteView>()
+            .plan::<SitePreview>(),
+        Route::post("/v1/sites/{name}:failover", failover, Permission::Operator)
+            .if_match()
+            .query::<MoveSiteQuery>()
+            .answer::<SiteView>()
+            .plan::<SitePreview>(),
+        Route::post("/v1/sites/{name}:apply", apply, Permission::Operator)
+            .if_match()
+            .query::<ChangeQuery>()
+            .body::<SitePlan>()
+            .answer::<SiteView>()
+            .plan::<SitePreview>(),
+    ]
 }
 
 async fn switchover(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,17 +1,18 @@
 //! `/v1/sites/NAME/readiness`: the failover readiness of all links of a site.
 
-use actix_web::web;
 use actix_web::web::{Data, Path};
+use causeway_api::site::SiteReadiness;
 use causeway_dr::sites::readiness::assess;
 
-use super::{ONE, find};
+use super::find;
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(super) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource(&format!("{ONE}/readiness")).route(web::get().to(show)));
+pub(super) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/sites/{name}/readiness", show, Permission::Viewer).answer::<SiteReadiness>()]
 }
 
 async fn show(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
-use causeway_api::failure::{DeadLetterView, FailureList, ParkedView, ReplayRequest};
+use causeway_api::failure::{DeadLetterView, FailureList, ParkedView, ReplayAnswer, ReplayRequest};
 use causeway_core::ids::Timestamp;
 use causeway_core::provenance::StreamKey;
 use causeway_core::state::State;
@@ -17,7 +17,8 @@ use causeway_rocketmq::{Client, Queue};
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_json;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances::clusters::with_cluster;
 use crate::instances::find;
 use crate::state::{AdminContext, AppState};
@@ -33,11 +34,13 @@ const MOST_OF_A_QUEUE: usize = 1000;
 /// Maximum number of dead letters per response.
 pub(crate) const MOST_LETTERS: usize = 100;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let one = "/v1/streams/{name:[^/:]+}";
-    config
-        .service(routing::resource(&format!("{one}/failures")).route(web::get().to(list)))
-        .service(routing::resource(&format!("{one}:replay")).route(web::post().to(try_again)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/streams/{name}/failures", list, Permission::Operator).answer::<FailureList>(),
+        Route::post("/v1/streams/{name}:replay", try_again, Permission::Operator)
+            .body::<ReplayRequest>()
+            .answer::<ReplayAnswer>(),
+    ]
 }
 
 async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

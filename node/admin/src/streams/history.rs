@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::List;
 use causeway_api::overview::HistoryQuery;
 use causeway_api::status::HistoryPoint;
@@ -18,7 +18,8 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::outbound::Request;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::settings::PrometheusSettings;
 use crate::state::AppState;
 use crate::streams::find;
@@ -28,8 +29,12 @@ const POINTS: i64 = 240;
 /// Shortest period of a rate, in seconds: four scrapes at Prometheus's default interval.
 const SHORTEST_RATE_SECONDS: i64 = 240;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/streams/{name:[^/:]+}/history").route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/streams/{name}/history", show, Permission::Viewer)
+            .query::<HistoryQuery>()
+            .answer::<List<HistoryPoint>>(),
+    ]
 }
 
 async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,13 +1,14 @@
 //! `/v1/streams/NAME/partitions`: shows partitions with all their metrics, and resolves their faults.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::ListQuery;
 use causeway_api::error::help;
 use causeway_api::partition::{
     FaultView, PartitionFiguresView, PartitionView, ReadPathView, ResolveQuery, ResolveRequest, ResolvedView,
 };
 use causeway_api::status::ConditionView;
+use causeway_api::{List, ResolveAnswer};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -24,18 +25,29 @@ use causeway_runtime::status::survey::{PartitionSurvey, rpo_seconds, survey_one}
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::{AdminContext, AppState};
 use crate::streams;
 use crate::streams::decision;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let all = "/v1/streams/{name:[^/:]+}/partitions";
-    let one = format!("{all}/{{broker:[^/]+}}/{{queue:[0-9.]+}}");
-    config
-        .service(routing::resource(all).route(web::get().to(list)))
-        .service(routing::resource(&format!("{one}:resolve")).route(web::post().to(resolve)))
-        .service(routing::resource(&one).route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/streams/{name}/partitions", list, Permission::Viewer)
+            .query::<ListQuery>()
+            .answer::<List<PartitionView>>(),
+        Route::get("/v1/streams/{name}/partitions/{broker:[^/]+}/{queue:[0-9.]+}", show, Permission::Viewer)
+            .answer::<PartitionView>(),
+        Route::post(
+            "/v1/streams/{name}/partitions/{broker:[^/]+}/{queue:[0-9.]+}:resolve",
+            resolve,
+            Permission::Operator,
+        )
+        .query::<ResolveQuery>()
+        .body::<ResolveRequest>()
+        .answer::<ResolveAnswer>(),
+    ]
 }
 
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,7 +1,7 @@
 //! `/v1/streams:preview`: tries rules on messages that the source contains now. Changes nothing.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::preview::{Preview, PreviewAnswer, PreviewedMessage};
 use causeway_api::rule::RuleFilter;
 use causeway_core::ids::{InstanceIdentity, Timestamp};
@@ -13,7 +13,8 @@ use causeway_rules::event::Names;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_json;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::instances::clusters::with_cluster;
 use crate::instances::find;
 use crate::state::AppState;
@@ -22,8 +23,8 @@ use crate::streams::messages::{Found, Selection, select};
 use crate::streams::trial::{Ruling, Trial, shown, together};
 use crate::validate;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/streams:preview").route(web::post().to(preview)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::post("/v1/streams:preview", preview, Permission::Operator).body::<Preview>().answer::<PreviewAnswer>()]
 }
 
 async fn preview(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {

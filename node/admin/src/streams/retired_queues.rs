@@ -1,7 +1,7 @@
 //! `/v1/streams/NAME:retire-queues`: gives up source queues that have ended, or that will not come back.
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use actix_web::{HttpRequest, web};
 use causeway_api::partition::{RetireQueuesQuery, RetiredQueue, RetiredQueues};
 use causeway_core::command::{Command, SeenQueue};
 use causeway_core::error_code::ErrorCode;
@@ -15,13 +15,17 @@ use causeway_runtime::status::survey::{PartitionSurvey, StreamSurvey, survey_one
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::streams;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let path = "/v1/streams/{name:[^/:]+}:retire-queues";
-    config.service(routing::resource(path).route(web::post().to(retire)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/streams/{name}:retire-queues", retire, Permission::Operator)
+            .query::<RetireQueuesQuery>()
+            .answer::<RetiredQueues>(),
+    ]
 }
 
 async fn retire(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {

@@ -1,7 +1,6 @@
 //! `/v1/streams/NAME/rules`: shows current and previous rules of a stream, and the offset from which each partition
 //! applies them.
 
-use actix_web::web;
 use actix_web::web::{Data, Path};
 use causeway_api::stream::{PartitionRules, RuleHistory, RulesView};
 use causeway_core::state::State;
@@ -9,12 +8,13 @@ use causeway_core::stream::Stream;
 
 use crate::http::answer::{Answer, json};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::streams;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/streams/{name:[^/:]+}/rules").route(web::get().to(show)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/streams/{name}/rules", show, Permission::Viewer).answer::<RuleHistory>()]
 }
 
 async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use actix_web::HttpRequest;
 use actix_web::web::Payload;
-use actix_web::{HttpRequest, web};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -20,7 +20,8 @@ use causeway_rules::json::Json;
 
 use crate::http::answer::{Answer, Error, RequestFault, json};
 use crate::http::body::read_json;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::streams::filters::{Filters, quoted};
 use crate::streams::trial::{Ruling, Trial, together};
 use crate::validate::rule_faults;
@@ -28,8 +29,8 @@ use crate::validate::rule_faults;
 const TAGS: &str = "TAGS";
 const KEYS: &str = "KEYS";
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/rules:test").route(web::post().to(test)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::post("/v1/rules:test", test, Permission::Viewer).body::<RuleTest>().answer::<RuleTestAnswer>()]
 }
 
 async fn test(request: HttpRequest, payload: Payload) -> Answer {

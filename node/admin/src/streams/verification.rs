@@ -6,8 +6,8 @@
 use std::fmt;
 use std::time::Instant;
 
+use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use actix_web::{HttpRequest, web};
 use causeway_api::change::ChangePlan;
 use causeway_api::verification::{
     PartitionVerification, Verification, VerificationNote, VerificationPart, VerifyNextQuery, VerifyQuery,
@@ -28,7 +28,8 @@ use crate::audit_record::record_by;
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 use crate::streams::copy_plan::within_time;
 use crate::streams::{self, partitions};
@@ -39,13 +40,18 @@ const MOST_MESSAGES: u32 = 10_000;
 /// Number of queues compared concurrently.
 const CONCURRENCY: usize = 8;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    let stream = "/v1/streams/{name:[^/:]+}";
-    let partition = "/partitions/{broker:[^/]+}/{queue:[0-9.]+}:verify";
-    config
-        .service(routing::resource(&format!("{stream}:verify")).route(web::post().to(last)))
-        .service(routing::resource(&format!("{stream}:verified")).route(web::post().to(note_stream)))
-        .service(routing::resource(&format!("{stream}{partition}")).route(web::post().to(next)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/streams/{name}:verify", last, Permission::Operator)
+            .query::<VerifyQuery>()
+            .answer::<Verification>(),
+        Route::post("/v1/streams/{name}:verified", note_stream, Permission::Operator)
+            .body::<VerificationNote>()
+            .answer::<ChangePlan>(),
+        Route::post("/v1/streams/{name}/partitions/{broker:[^/]+}/{queue:[0-9.]+}:verify", next, Permission::Operator)
+            .query::<VerifyNextQuery>()
+            .answer::<VerificationPart>(),
+    ]
 }
 
 fn expect_messages(messages: u32) -> Result<(), Error> {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use actix_web::http::header::CACHE_CONTROL;
 use actix_web::web::{Bytes, Data};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use causeway_api::status::WatchQuery;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
@@ -22,7 +22,10 @@ use crate::http::answer::{Answer, Error};
 use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
-use crate::http::{reasons, routing};
+use crate::http::permission::Permission;
+use crate::http::reasons;
+use crate::http::routing::Route;
+use crate::http::routing::schema::WatchEvent;
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Latest, Mark, Shown, Snapshot, text};
 
@@ -38,8 +41,12 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Approximate size of a chunk of events.
 const PIECE_BYTES: usize = 64 * 1024;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/watch").route(web::get().to(watch)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/watch", watch, Permission::Viewer)
+            .query::<WatchQuery>()
+            .answer_as::<WatchEvent>("text/event-stream"),
+    ]
 }
 
 async fn watch(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use actix_web::HttpRequest;
 use actix_web::web::Data;
-use actix_web::{HttpRequest, web};
+use causeway_api::List;
 use causeway_api::audit::AuditRecord;
 use causeway_api::change::ListQuery;
 use causeway_bus::credentials::is_in_clear;
@@ -13,11 +14,13 @@ use causeway_core::error_code::ErrorCode;
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_query;
-use crate::http::{paging, routing};
+use crate::http::paging;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(routing::resource("/v1/audit").route(web::get().to(list)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/audit", list, Permission::Admin).query::<ListQuery>().answer::<List<AuditRecord>>()]
 }
 
 async fn list(site: Data<AppState>, request: HttpRequest) -> Answer {

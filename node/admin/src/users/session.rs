@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use actix_web::http::header::HeaderName;
 use actix_web::web::{Data, Payload};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use causeway_api::session::{SessionView, SignIn};
 use causeway_replication::clock;
 
@@ -13,18 +13,18 @@ use crate::http::auth::{Credentials, address_of, owner, token_hash};
 use crate::http::body::read_json;
 use crate::http::cookies::{BrowserSession, Cookie, Proof};
 use crate::http::identity::Identity;
-use crate::http::routing;
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
 use crate::state::AppState;
 
-pub(crate) const PATH: &str = "/v1/session";
+const PATH: &str = "/v1/session";
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config.service(
-        routing::resource(PATH)
-            .route(web::get().to(show))
-            .route(web::post().to(sign_in))
-            .route(web::delete().to(sign_out)),
-    );
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get(PATH, show, Permission::Public).answer::<SessionView>(),
+        Route::post(PATH, sign_in, Permission::Public).body::<SignIn>().created::<SessionView>(),
+        Route::delete(PATH, sign_out, Permission::Public).answer::<SessionView>(),
+    ]
 }
 
 async fn show(site: Data<AppState>, request: HttpRequest) -> Answer {

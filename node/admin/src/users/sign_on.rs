@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use actix_web::http::header::LOCATION;
 use actix_web::web::Data;
-use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use causeway_core::ids::Timestamp;
@@ -24,23 +24,23 @@ use crate::http::answer::{Answer, Error};
 use crate::http::cookies::{Cookie, Proof, later, random_text};
 use crate::http::identity::Identity;
 use crate::http::outbound::Request;
-use crate::http::{language, reverse_proxy, routing};
+use crate::http::permission::Permission;
+use crate::http::routing::Route;
+use crate::http::{language, reverse_proxy};
 use crate::settings::{OidcSettings, is_private_url};
 use crate::state::AppState;
 use crate::users::session;
 
-pub(crate) const START: &str = "/sign-on";
-pub(crate) const CALLBACK: &str = "/sign-on/callback";
+const START: &str = "/sign-on";
+const CALLBACK: &str = "/sign-on/callback";
 
 /// Time that a user has at the provider.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// Difference between the clocks of node and provider that is accepted, in seconds.
 const CLOCK_SKEW_SECONDS: i64 = 60;
 
-pub(crate) fn routes(config: &mut web::ServiceConfig) {
-    config
-        .service(routing::resource(START).route(web::post().to(start)))
-        .service(routing::resource(CALLBACK).route(web::get().to(callback)));
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::post(START, start, Permission::Public), Route::get(CALLBACK, callback, Permission::Public)]
 }
 
 /// A sign-on under way.
