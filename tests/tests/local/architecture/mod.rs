@@ -2,6 +2,7 @@
 //! the top level, what may depend on what, and that every error code has its page.
 
 mod circles;
+mod console;
 mod docs;
 mod texts;
 
