@@ -1,6 +1,8 @@
 //! Topics and messages of an instance: the search by key, id or time, and one message with its copies. Only reads.
 
+mod consumers;
 mod counterparts;
+mod linked;
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,7 @@ use causeway_core::ids::Timestamp;
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
 use causeway_core::state::{ForeignEvents, State};
-use causeway_core::topic::QueueId;
+use causeway_core::topic::{Endpoint, QueueId};
 use causeway_replication::rocketmq::queue_of;
 use causeway_replication::{namespace, topic_name};
 use causeway_rocketmq::{Client, Error as Failure};
@@ -245,8 +247,15 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
         let found = one(client, place, offset).await.map_err(|error| visit.failed(&error))?;
         let gone = format!("queue {broker}/{queue} has no message at offset {offset}; retention may have removed it");
         let found = found.ok_or_else(|| Error::field(ErrorCode::InvalidRequest, "offset", gone))?;
-        let counterparts = counterparts::of(&visit, &found).await;
-        Ok(MessageTrace { found: stored(&visit.instance, &found, BODY_BYTES), counterparts })
+        let here = Endpoint { instance: visit.instance.name.clone(), topic: found.queue.topic.to_string() };
+        let (mut ends, searched) =
+            futures::join!(counterparts::look_up(&visit, &found), linked::search(&visit, &here, &found));
+        let others = linked::merge(searched, &ends);
+        linked::correct(&mut ends, &others, &found);
+        let counterparts = ends.into_iter().map(|end| counterparts::shown(&visit, &found, end)).collect();
+        let all = [(here, Ok(found.clone()))].into_iter().chain(others);
+        let instances = futures::future::join_all(all.map(|(end, lookup)| linked::shown(&visit, end, lookup))).await;
+        Ok(MessageTrace { found: stored(&visit.instance, &found, BODY_BYTES), counterparts, instances })
     };
     Ok(json(&visit.with_client(trace).await?))
 }

@@ -79,6 +79,57 @@ pub struct MessageTrace {
     pub found: StoredMessage,
     /// Its original if it is a copy, and its copy by each stream that reads its topic.
     pub counterparts: Vec<Counterpart>,
+    /// Its own instance first, then each instance that links connect with its topic.
+    #[serde(default)]
+    pub instances: Vec<MessageAtInstance>,
+}
+
+/// A message at one instance, and the consumer groups there.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MessageAtInstance {
+    /// The instance.
+    pub instance: Name,
+    /// False for a standby of the topic. Null without a one-way link that the user may see.
+    pub is_primary: Option<bool>,
+    /// `original` or `copied` if the message was read there.
+    pub state: CounterpartState,
+    /// The reason, if it was not found there, or if its groups are unknown.
+    pub why: Option<String>,
+    /// Its place there.
+    pub place: Option<MessagePlace>,
+    /// Groups with offsets in the topic at its broker; null if unknown. For a user with a scope, only those that the
+    /// user's links select.
+    pub groups: Option<Vec<MessageConsumer>>,
+}
+
+/// Position of a consumer group relative to a message.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MessageConsumer {
+    /// The group.
+    pub group: String,
+    /// What its offset says.
+    pub state: Consumption,
+    /// Its committed offset in the message's queue: the next one to consume.
+    pub offset: Option<i64>,
+}
+
+/// What the committed offset of a group says about a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Consumption {
+    /// The group has committed a later offset. It may also have filtered the message out, or be retrying it.
+    Consumed,
+    /// A link has written a later offset, because the group is past the message at another instance.
+    Synced,
+    /// The offset is later, but the group may pop messages. Then the message need not be acknowledged.
+    Delivered,
+    /// The group has not committed a later offset.
+    Pending,
+    /// The group has no offset in this queue.
+    Unknown,
 }
 
 /// A message at the other end of a stream.

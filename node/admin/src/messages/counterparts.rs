@@ -25,13 +25,28 @@ use super::{BODY_BYTES, Visit, stored};
 use crate::streams::messages::{Found, one};
 
 /// Time for the other end of one stream. An end that is lost must not hide the message itself.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_STREAMS: usize = 8;
 
 /// The message at the other end, or why it is not there.
-type Lookup = Result<Found, (CounterpartState, String)>;
+pub(super) type Lookup = Result<Found, (CounterpartState, String)>;
 
-pub(super) async fn of(visit: &Visit<'_>, found: &Found) -> Vec<Counterpart> {
+/// The other end of a stream.
+pub(super) struct OtherEnd<'a> {
+    pub(super) stream: &'a Stream,
+    /// True if the message came from there.
+    pub(super) is_source: bool,
+    pub(super) lookup: Lookup,
+}
+
+impl OtherEnd<'_> {
+    pub(super) fn topic(&self) -> &Endpoint {
+        if self.is_source { &self.stream.spec.source } else { &self.stream.spec.target }
+    }
+}
+
+/// The source of the message comes first.
+pub(super) async fn look_up<'a>(visit: &Visit<'a>, found: &Found) -> Vec<OtherEnd<'a>> {
     let is_here = |end: &Endpoint| end.instance == visit.instance.name && *end.topic == *found.queue.topic;
     let mut all = Vec::new();
     if let Some(provenance) = provenance(&found.record).filter(|it| Some(it.stream.cluster) == visit.view.cluster)
@@ -39,25 +54,29 @@ pub(super) async fn of(visit: &Visit<'_>, found: &Found) -> Vec<Counterpart> {
         && !visit.is_foreign(&stream.spec.source.instance, &stream.spec.source.topic)
     {
         let lookup = limited(original(visit, stream, &provenance, found)).await;
-        all.push(counterpart(visit, stream, CounterpartState::Original, found, lookup));
+        all.push(OtherEnd { stream, is_source: true, lookup });
     }
     let readers = visit.view.streams.values().filter(|stream| is_here(&stream.spec.source));
-    let copies = futures::stream::iter(readers).map(async |stream| {
-        counterpart(visit, stream, CounterpartState::Copied, found, limited(copy(visit, stream, found)).await)
+    let copies = futures::stream::iter(readers).map(async |stream| OtherEnd {
+        stream,
+        is_source: false,
+        lookup: limited(copy(visit, stream, found)).await,
     });
     all.extend(copies.buffered(CONCURRENT_STREAMS).collect::<Vec<_>>().await);
     all
 }
 
-fn provenance(record: &Record) -> Option<Provenance<'_>> {
+pub(super) fn provenance(record: &Record) -> Option<Provenance<'_>> {
     Provenance::parse(record.property(PROPERTY)?).ok()
 }
 
-fn unknown(why: impl ToString) -> (CounterpartState, String) {
+pub(super) fn unknown(why: impl ToString) -> (CounterpartState, String) {
     (CounterpartState::Unknown, why.to_string())
 }
 
-async fn limited(lookup: impl Future<Output = Lookup>) -> Lookup {
+pub(super) async fn limited<T>(
+    lookup: impl Future<Output = Result<T, (CounterpartState, String)>>,
+) -> Result<T, (CounterpartState, String)> {
     let late = |_| Err(unknown(format!("the other instance did not answer within {} s", TIMEOUT.as_secs())));
     tokio::time::timeout(TIMEOUT, lookup).await.unwrap_or_else(late)
 }
@@ -144,14 +163,12 @@ async fn copy(visit: &Visit<'_>, stream: &Stream, Found { queue, record }: &Foun
     }
 }
 
-/// `state` is that of a message that was found.
-fn counterpart(
+pub(super) fn shown(
     visit: &Visit<'_>,
-    stream: &Stream,
-    state: CounterpartState,
     here: &Found,
-    lookup: Lookup,
+    OtherEnd { stream, is_source, lookup }: OtherEnd<'_>,
 ) -> Counterpart {
+    let state = if is_source { CounterpartState::Original } else { CounterpartState::Copied };
     let name = stream.spec.name.clone();
     let there = match lookup {
         Ok(there) => there,

@@ -30,7 +30,7 @@ pub(crate) enum Selection {
     },
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Found {
     pub(crate) queue: Queue,
     pub(crate) record: Record,
