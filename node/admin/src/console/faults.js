@@ -1,7 +1,7 @@
-// What a stream cannot decide by itself: stopped queues, messages that could not be copied, queues that have ended.
+// What a stream cannot decide by itself: stopped queues, and messages that could not be copied.
 
 import { get, may, path } from "./api.js";
-import { act, change, report } from "./change.js";
+import { change, report } from "./change.js";
 import { el } from "./elements.js";
 import * as format from "./format.js";
 import { actions, button, empty, help, link, notice, section, sentences, table } from "./parts.js";
@@ -102,16 +102,5 @@ function replay(stream) {
       sentences(failed.map((item) => `${format.queue(item.source)} @ ${item.offset}: ${item.reason}`)),
       hasMore && empty(t("There are more. Replay again.")),
     ],
-  });
-}
-
-export function retireQueues(stream) {
-  const line = ({ source, uncopied_messages: left }) =>
-    t("Queue {} is given up. Not copied: {}.", format.queue(source), format.messages(left) ?? t("unknown"));
-  act(t("Retire ended queues of {}", stream), t("Retire queues"), path`/v1/streams/${stream}:retire-queues`, {
-    intro: t("Gives up source queues that their broker does not have any more."),
-    fields: [{ path: "force", label: t("Also if some of their messages were not copied"), kind: "check" }],
-    plan: ({ queues }) => sentences(queues.map(line)) || empty(t("No queue has ended.")),
-    danger: true,
   });
 }

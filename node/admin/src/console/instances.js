@@ -1,6 +1,7 @@
 // Instances: add, probe, test, edit.
 
 import { list, may, mayAll, names, path, read, send } from "./api.js";
+import { decideBroker } from "./brokers.js";
 import { change, dialog, prepared, remove, saving } from "./change.js";
 import { el, put, update } from "./elements.js";
 import { Form, submitting } from "./form.js";
@@ -12,7 +13,7 @@ const SECRETS = ["access_key", "secret", "security_token"];
 
 export default async function show(page) {
   const node = el("div", { class: "stack" });
-  const add = prepared(() => edit());
+  const add = prepared(() => editInstance());
   const intro = t("An instance is one RocketMQ cluster, and how to connect to it.");
   put(page.root, heading(t("Instances"), intro, mayAll("admin") && button(t("Add instance"), add, "primary")), node);
   const connection = ({ rocketmq }) => [
@@ -39,10 +40,11 @@ export default async function show(page) {
         mayAll("admin") && [
           button(
             t("Edit"),
-            prepared(() => edit(name)),
+            prepared(() => editInstance(name)),
             "quiet",
             name,
           ),
+          button(t("Identify a broker"), () => decideBroker(name), "quiet", name),
           button(t("Delete"), () => remove(t("Delete instance {}", name), path`/v1/instances/${name}`), "quiet", name),
         ],
       ]),
@@ -127,7 +129,7 @@ export function secretInput(text) {
   return place ? { [place]: name } : { value: text };
 }
 
-async function edit(name) {
+export async function editInstance(name) {
   const [networks, existing] = await Promise.all([names("/v1/networks"), name && existingInstance(name)]);
   const secret = (key, label, rest) => ({
     path: `rocketmq.${key}`,

@@ -1,11 +1,12 @@
 // Changes of a link: its settings, switchover and failover.
 
-import { names, path, read } from "./api.js";
+import { get, names, path, read } from "./api.js";
 import { act, change, saving } from "./change.js";
 import { el } from "./elements.js";
 import * as format from "./format.js";
+import { checkWindows, settingFields, settingValues, withSettings } from "./link-settings.js";
 import { standbyOf } from "./lists.js";
-import { notice, sentences } from "./parts.js";
+import { code, fill, link as anchor, notice, sentences } from "./parts.js";
 import { t } from "./texts.js";
 
 const SHOWN_TOPICS = 30;
@@ -13,7 +14,7 @@ const SHOWN_TOPICS = 30;
 async function existingLink(name) {
   const to = path`/v1/links/${name}`;
   const { answer, version } = await read({ to });
-  const { about, dead_letters, delayed, direction, groups, mapping, policies, source, start, target, topics } = answer;
+  const { about, delayed, direction, groups, mapping, policies, source, start, target, topics } = answer;
   // The node leaves out what is the default.
   const followed = { include: groups || direction !== "two_way" ? ["*"] : [], ...groups };
   return {
@@ -22,7 +23,7 @@ async function existingLink(name) {
     value: {
       name,
       about,
-      dead_letters,
+      ...settingValues(answer),
       delayed,
       direction,
       groups: followed,
@@ -37,8 +38,8 @@ async function existingLink(name) {
   };
 }
 
-// Creates a link, or edits the one with this name.
-export async function editLink(name) {
+// Creates a link, or edits the one with this name. Then `page` shows it.
+export async function editLink(name, page = "/links") {
   const [instances, existing] = await Promise.all([names("/v1/instances"), name && existingLink(name)]);
   const fixed = Boolean(existing);
   const patterns = t("Names with commas between; * stands for anything.");
@@ -92,12 +93,14 @@ export async function editLink(name) {
       { path: "delayed", label: t("Also protect delayed messages that are not due yet"), kind: "check", more: true },
       { path: "objective.rpo_seconds", label: t("RPO objective in seconds"), kind: "number", more: true },
       { path: "objective.rto_seconds", label: t("RTO objective in seconds"), kind: "number", more: true },
+      ...settingFields(existing?.value?.sync_settings),
       { path: "about.description", label: t("Description"), more: true },
     ],
+    beside: checkWindows,
     // The node keeps an objective that the request leaves out.
-    request: (value) => saving("/v1/links", existing)({ objective: {}, ...value }),
+    request: (value) => saving("/v1/links", existing)({ objective: {}, ...withSettings(value) }),
     plan: existing ? null : plan,
-    done: (link) => void (location.hash = `/links/${link.name}`),
+    done: (link) => void (location.hash = `${page}/${link.name}`),
   });
 }
 
@@ -217,13 +220,32 @@ export function failOver(link) {
     plan: (answer) => movePlan(answer),
     typed: link.name,
     danger: true,
-    done: () => [
-      notice("ok", t("The failover has begun. The link's page shows its steps.")),
-      sentences([
-        t("Start producers and consumers with the name servers of {}.", standby),
-        t("When {} returns, this page asks you about the messages that only it has.", link.primary),
-      ]),
+    done() {
+      const addresses = el("div", { class: "stack" });
+      fill(addresses, null, async () => nameServers(await get(path`/v1/instances/${standby}`)));
+      const next =
+        !location.hash.startsWith("#/recover") && anchor(`/recover/${link.name}`, t("Continue the recovery"));
+      return [notice("ok", t("The failover has begun."), " ", next), addresses];
+    },
+  });
+}
+
+// The addresses that applications need after a move.
+export function nameServers({ name, rocketmq }) {
+  const words = t("Start producers and consumers with the name servers of {}.", name);
+  const list = rocketmq.name_servers.join(";");
+  return el("div", { class: "secret" }, el("p", {}, words), list && code(list));
+}
+
+export function refill(link) {
+  change({
+    title: t("Refill {}", standbyOf(link)),
+    intro: t("Compares all topics, and copies the messages and group offsets that the standby lacks."),
+    confirm: t("Refill"),
+    fields: [
+      { path: "force", label: t("Also if groups could skip messages that only the standby has"), kind: "check" },
     ],
+    request: (query) => ({ method: "POST", to: path`/v1/links/${link.name}:refill`, query }),
   });
 }
 

@@ -4,21 +4,12 @@ import { get, may, path } from "./api.js";
 import { act, change } from "./change.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
+import { drift } from "./link-drift.js";
+import { maintenance } from "./link-maintenance.js";
 import { moves } from "./link-moves.js";
-import {
-  actionColumn,
-  actions,
-  aside,
-  button,
-  code,
-  empty,
-  fill,
-  findings,
-  notice,
-  sentences,
-  table,
-} from "./parts.js";
+import { actionColumn, actions, aside, button, empty, fill, findings, notice, sentences, table } from "./parts.js";
 import { badge } from "./states.js";
+import { readStranded } from "./stranded.js";
 import { t } from "./texts.js";
 
 // Name, label, and what fills it.
@@ -29,10 +20,11 @@ export const TABS = [
   ["drift", t("Drift"), asked(t("Settings of topics and consumer groups that differ between the instances."), drift)],
   ["drill", t("Drill"), drill],
   ["moves", t("Moves"), moves],
+  ["maintenance", t("Maintenance"), maintenance],
   [
     "divergence",
     t("Stranded messages"),
-    asked(t("After a failover: messages that only the lost instance has."), divergence),
+    asked(t("After a failover: messages that only the lost instance has."), readStranded),
   ],
 ];
 
@@ -155,44 +147,6 @@ function groups(page, node) {
   }, 5);
 }
 
-function differences(all, primary, standby) {
-  const value = (text) => (text ? code(text) : aside(t("none")));
-  const columns = [
-    [t("Setting"), (item) => [item.name, aside(code(format.joined(item.kind, item.setting)))]],
-    [primary, (item) => value(item.at_primary)],
-    [standby, (item) => value(item.at_standby)],
-  ];
-  return table(columns, all, {
-    key: () => null,
-    note: ({ why, by_hand: byHand }) => (why || byHand) && aside(why, " ", byHand && code(byHand)),
-  });
-}
-
-async function drift(name, to) {
-  const { differences: all, primary, standby, has_more: hasMore } = await get(`${to}/drift`);
-  if (all.length === 0) return notice("ok", t("{} has the same settings as {}.", standby, primary));
-  const result = (words) => (answer) => {
-    const [left, aligned] = [true, false].map((isLeft) =>
-      answer.differences.filter((item) => (item.result === "left") === isLeft),
-    );
-    return [
-      el("p", {}, words(aligned.length)),
-      differences(aligned, primary, standby),
-      left.length > 0 && [el("p", {}, t("These stay as they are:")), differences(left, primary, standby)],
-    ];
-  };
-  const align = () =>
-    act(t("Align the standby of {}", name), t("Align"), `${to}:align`, {
-      plan: result((count) => t("Settings that {} takes over from {}: {}.", standby, primary, count)),
-      done: result((count) => t("Aligned: {}.", count)),
-    });
-  return [
-    differences(all, primary, standby),
-    hasMore && empty(t("There are more.")),
-    may("operator") && actions(button(t("Align"), align, "primary")),
-  ];
-}
-
 function drill(page, node) {
   const to = path`/v1/links/${page.name}/drill`;
   const start = () =>
@@ -240,36 +194,4 @@ function drill(page, node) {
       table(columns, all, { none: t("No drill is under way.") }),
     );
   }, 5);
-}
-
-async function divergence(name, to) {
-  const { undecided } = await get(to);
-  if (!undecided) return notice("ok", t("Nothing waits for a decision."));
-  const found = await get(`${to}/divergence`);
-  const { instance, queues, has_more: hasMore, open_transactions: open, discarded_transactions: discarded } = found;
-  const columns = [
-    [t("Stream"), (item) => [item.stream, aside(format.queue(item.queue))]],
-    [t("Messages"), (item) => format.count(item.messages), "number"],
-    [t("Offsets"), (item) => `${item.from} – ${item.to - 1}`, "number"],
-    [t("Stored"), (item) => `${format.dateTime(item.oldest)} – ${format.dateTime(item.newest)}`],
-  ];
-  const total = format.messages(queues.reduce((sum, item) => sum + item.messages, 0));
-  const copy = () => act(t("Copy what {} left behind", instance), t("Copy them"), `${to}/divergence:copy`);
-  const drop = () =>
-    act(t("Leave out what {} left behind", instance), t("Leave them out"), `${to}/divergence:drop`, {
-      danger: true,
-      typed: name,
-    });
-  return [
-    el(
-      "p",
-      {},
-      t("Only {} has these: {}. Copy them, and they arrive late; or leave them out for good.", instance, total),
-    ),
-    table(columns, queues),
-    open !== 0 && notice("warning", t("Transactions that are still open there: {}.", open ?? t("unknown"))),
-    discarded > 0 && notice("warning", t("Transactions that it has discarded since the move: {}.", discarded)),
-    hasMore && empty(t("There are more.")),
-    may("operator") && actions(button(t("Copy them"), copy, "primary"), button(t("Leave them out"), drop, "caution")),
-  ];
 }

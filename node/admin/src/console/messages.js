@@ -4,6 +4,7 @@ import { get, names, path } from "./api.js";
 import { el, put } from "./elements.js";
 import { Form, submitting } from "./form.js";
 import * as format from "./format.js";
+import { atInstances, placeLink } from "./message-instances.js";
 import { SYSTEM, body, excerpt, properties } from "./message.js";
 import { aside, code, empty, facts, fill, heading, link, notice, section, sentences, table } from "./parts.js";
 import { badge } from "./states.js";
@@ -52,13 +53,6 @@ export default async function show(page) {
   if (instance) search();
 }
 
-function placeLink({ instance, place }) {
-  return link(
-    `/messages?${new URLSearchParams({ instance, ...place })}`,
-    `${instance}/${place.topic} · ${format.queue(place)} @ ${place.offset}`,
-  );
-}
-
 function found({ items, has_more: hasMore, unsearched }, query) {
   const columns = [
     [t("Place"), placeLink],
@@ -79,7 +73,11 @@ function found({ items, has_more: hasMore, unsearched }, query) {
 
 async function showOne(page) {
   const { instance, topic, broker, queue, offset } = page.query;
-  const { found: message, counterparts } = await get(path`/v1/instances/${instance}/message`, {
+  const {
+    found: message,
+    counterparts,
+    instances = [],
+  } = await get(path`/v1/instances/${instance}/message`, {
     topic,
     broker,
     queue,
@@ -100,6 +98,7 @@ async function showOne(page) {
       [t("Sent"), format.dateTime(message.born_at)],
       [t("Stored"), format.dateTime(message.stored_at)],
     ),
+    atInstances(instances),
     el(
       "div",
       { class: "columns" },

@@ -2,10 +2,12 @@
 
 import { mayAll, path } from "./api.js";
 import { act, change, remove, shownOnce } from "./change.js";
+import { backUp, rotateKey, upgradeNotice } from "./cluster-changes.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
-import { clusterProblems, tasks } from "./headline.js";
+import { clusterProblems, tasks } from "./node-problems.js";
 import { actionColumn, aside, button, code, heading, notice, table } from "./parts.js";
+import { call } from "./routes.js";
 import { badge, nodeState } from "./states.js";
 import { t } from "./texts.js";
 
@@ -13,15 +15,24 @@ const ROLES = { voter: t("voter"), learner: t("learner") };
 
 export default function show(page) {
   const list = el("div", { class: "stack" });
+  const upgrading = el("div", {});
   put(
     page.root,
     heading(
       t("Nodes"),
       t("The processes of this Causeway cluster."),
-      mayAll("admin") && button(t("Add node"), addNode, "primary"),
+      mayAll("admin") && [
+        button(t("Add node"), addNode, "primary"),
+        button(t("Download a backup"), backUp),
+        button(t("Rotate the sealing key"), rotateKey),
+      ],
     ),
-    list,
+    el("div", { class: "stack" }, list, upgrading),
   );
+  page.load(async () => {
+    const { upgrade } = await call("GET /v1/nodes", {});
+    update(upgrading, upgrade && upgradeNotice(upgrade));
+  }, 10);
   page.watch({ limit: 0 }, (overview) => {
     const { nodes, at } = overview;
     const isAlone = nodes.length < 2;

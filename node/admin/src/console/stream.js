@@ -1,16 +1,32 @@
 // One stream: its state, what it does, its charts and its queues.
 
 import { get, list, may, path, send, session } from "./api.js";
+import { brokerDecisions } from "./brokers.js";
 import { pauseOrResume, remove, report } from "./change.js";
 import { Chart } from "./chart.js";
 import { el, put, update } from "./elements.js";
-import { failures, faults, retireQueues } from "./faults.js";
+import { failures, faults } from "./faults.js";
 import { Form } from "./form.js";
 import * as format from "./format.js";
 import { isPaused, rate, rpo } from "./lists.js";
-import { aside, button, code, facts, heading, link, notice, reason, refusal, section, table } from "./parts.js";
+import {
+  actions,
+  aside,
+  button,
+  code,
+  facts,
+  heading,
+  link,
+  notice,
+  reason,
+  refusal,
+  section,
+  table,
+} from "./parts.js";
+import { retireQueuesOfStream } from "./retire-queues.js";
 import { badge, shownState } from "./states.js";
 import { t } from "./texts.js";
+import { verifyStream } from "./verify.js";
 
 const HOUR = 3600000;
 const VERIFIED_MESSAGES = 1000;
@@ -63,7 +79,7 @@ function top(status, settings, partitions, now) {
       "button",
     ),
     button(t("Verify"), () => verify(name)),
-    button(t("Retire queues"), () => retireQueues(name)),
+    button(t("Retire queues"), () => retireQueuesOfStream(name)),
     isOwn && button(t("Delete"), () => remove(t("Delete stream {}", name), to, { typed: name, after: "/streams" })),
   ];
   const ends = `${format.end(status.source)} → ${format.end(status.target)}`;
@@ -82,6 +98,7 @@ function top(status, settings, partitions, now) {
       buttons,
     ),
     decisions.length > 0 ? decisions : reason(status, now),
+    brokerDecisions(status),
     catchUp && progress(catchUp),
     facts(
       [t("Rate"), rate(status)],
@@ -187,7 +204,8 @@ function verify(name) {
     const words = isSound
       ? t("No difference in the last {} messages of each queue.", format.count(VERIFIED_MESSAGES))
       : t("Some copies differ. The table has their source offsets.");
-    return [notice(isSound ? "ok" : "failed", words), table(columns, partitions)];
+    const whole = button(t("Verify all messages"), () => verifyStream(name));
+    return [notice(isSound ? "ok" : "failed", words), table(columns, partitions), actions(whole)];
   });
 }
 
