@@ -9,3 +9,4 @@ mod nodes;
 mod released;
 mod secrets;
 mod teams;
+mod tutorials;

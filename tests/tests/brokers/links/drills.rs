@@ -9,16 +9,24 @@ use std::time::{Duration, Instant};
 use causeway_tests::brokers::{Access, Cluster, Version};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java;
+use causeway_tests::members::succeeded;
 use causeway_tests::orders::{QUEUES, messages};
 use causeway_tests::process::Process;
+use causeway_tests::shop::block;
 use serde_json::Value;
 
 use super::{GROUPS, LINK, STATUS_TIMEOUT, wait};
 
+const TUTORIAL: &str = include_str!("../../../../docs/tutorials/protect.md");
 const DRILL: &str = "/v1/links/dr/drill";
 
 /// A broker holds a pull for 15 s, and looks for expired ones every 5 s.
 const HELD: Duration = Duration::from_secs(22);
+
+/// Runs the block of the tutorial that contains `word`.
+fn run_tutorial(fixture: &Fixture, word: &str) -> String {
+    succeeded(&fixture.node.shell(block(TUTORIAL, word), &[]))
+}
 
 /// Waits until the standby has the group's last offsets while its consumers are at `home`.
 fn wait_kept(fixture: &Fixture, home: &str) {
@@ -86,7 +94,7 @@ fn a_drill_receives_the_messages_of_the_real_group_and_leaves_nothing_behind() {
     assert!(fixture.target.admin().traces(0, "DRILL-").is_empty());
 
     let expected = left(&fixture.source, ORDERS);
-    let printed = fixture.run(&["link", "drill", "start", "dr", "--group", "billing"]);
+    let printed = run_tutorial(&fixture, "drill start");
     assert!(printed.contains("DRILL-billing") && printed.contains(&expected.len().to_string()), "{printed}");
     let drill = fixture.node.get(DRILL)["groups"][0].clone();
     assert_eq!((&drill["state"], &drill["messages_left"]), (&"waiting".into(), &expected.len().into()), "{drill:#}");
@@ -100,6 +108,7 @@ fn a_drill_receives_the_messages_of_the_real_group_and_leaves_nothing_behind() {
     let level = |drill: &Value| drill["groups"][0]["state"] == "level" && drill["groups"][0]["messages_left"] == 0;
     let drill = wait(&fixture.node, DRILL, "the end of what the drill is given", level);
     assert_eq!(drill["groups"][0]["consumers"], 1, "{drill:#}");
+    assert!(run_tutorial(&fixture, "drill show").contains("level"));
     let all: Vec<usize> = expected.into_iter().chain(ORDERS..ORDERS + 40).collect();
     assert_eq!(given(&consumer), all, "what the real group had not consumed when the drill began, and what came later");
     wait_kept(&fixture, "source");
@@ -114,7 +123,7 @@ fn a_drill_receives_the_messages_of_the_real_group_and_leaves_nothing_behind() {
     fixture.target.admin().create_topic("%DLQ%DRILL-billing", 1);
     assert_eq!(fixture.target.admin().traces(0, "DRILL-"), ["groups", "offsets", "topics"]);
     assert!(fixture.source.admin().traces(0, "DRILL-").is_empty(), "the source never heard of it");
-    let printed = fixture.run(&["link", "drill", "end", "dr"]);
+    let printed = run_tutorial(&fixture, "drill end");
     assert!(printed.contains("%RETRY%DRILL-billing") && printed.contains("%DLQ%DRILL-billing"), "{printed}");
     sleep(HELD.saturating_sub(killed.elapsed()));
     end_until_gone(&fixture);
