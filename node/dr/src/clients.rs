@@ -138,7 +138,9 @@ impl Clients {
         if let Some(named) = self.named(at, |client| !keeps_order(client)) {
             return Some(format!("these clients keep their order only with a pause: {named}"));
         }
-        let nobody = || self.at(at).next().is_none().then(|| format!("the brokers of {at} know no client"));
+        let nobody = || {
+            self.at(at).next().is_none().then(|| format!("{at} lists no clients, so unlisted producers may still send"))
+        };
         self.missing.first().cloned().or_else(nobody)
     }
 }
@@ -197,7 +199,8 @@ fn consequence(link: &Link, client: &ClientView) -> Option<&'static str> {
     match client.kind {
         ClientKind::Producer => None,
         ClientKind::Broadcasting if may_follow && is_java => Some(
-            "it keeps its own offsets, so it reads on at its instance after a switchover, and skips or repeats messages \
+            "it keeps its own offsets, so it reads on at its instance after a switchover, and skips or repeats \
+             messages \
              after a failover",
         ),
         ClientKind::Broadcasting => {

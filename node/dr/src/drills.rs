@@ -86,7 +86,7 @@ fn of_group(drill: &str, instance: &Name, since: Option<Timestamp>, progress: Pr
             let why = format!("no consumer is connected: start a copy of the application as {drill}");
             (DrillState::Waiting, why)
         }
-        (_, 0, _) => (DrillState::Waiting, "its consumers subscribe to no topic where it has a place".to_owned()),
+        (_, 0, _) => (DrillState::Waiting, "its consumers subscribe to no topic in which it has an offset".to_owned()),
         (_, _, false) => (DrillState::Consuming, format!("{left} to go")),
         (_, _, true) => (DrillState::Level, "it has everything but what has just arrived".to_owned()),
     };
@@ -101,13 +101,10 @@ pub fn misnamed(link: &Link, group: &str) -> Option<RequestError> {
         return fault(ErrorCode::InvalidRequest, format!("{group:?}: {why}"));
     }
     if group.starts_with(DRILL_PREFIX) {
-        return fault(
-            ErrorCode::InvalidRequest,
-            format!("{group} is a drill's group: name the one that it stands for"),
-        );
+        return fault(ErrorCode::InvalidRequest, format!("{group} is a test group: name the real group"));
     }
     if !is_kept(link, group) {
-        let message = format!("link {} does not keep the progress of {group}", link.spec.name);
+        let message = format!("link {} does not sync the offsets of {group}", link.spec.name);
         return fault(ErrorCode::GroupNotSynced, message);
     }
     let why = check_group(&drill_of(group)).err()?;
@@ -121,7 +118,7 @@ pub fn unready(view: &State, link: &Link, (instance, grounds): (&Name, &Grounds)
         let message = format!("{drill} is at {instance} already: end that drill first, causeway link drill end {name}");
         return Some(RequestError::new(ErrorCode::NameTaken, message));
     }
-    let message = format!("{group} has no place at {instance} yet: look at causeway link groups {name}");
+    let message = format!("{group} has no offset at {instance} yet: see causeway link groups {name}");
     let fault = RequestError::new(ErrorCode::GroupNotSynced, message);
     (!grounds.has_place(view, link, group)).then_some(fault)
 }

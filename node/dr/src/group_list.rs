@@ -218,7 +218,7 @@ pub fn expect_kept(link: &Link) -> Result<(), RequestError> {
     let name = &link.spec.name;
     let message = match link.desired {
         DesiredState::Paused => format!("link {name} is paused: resume it first"),
-        _ => format!("link {name} keeps the progress of no consumer group"),
+        _ => format!("link {name} syncs no consumer offsets"),
     };
     Err(RequestError::new(ErrorCode::GroupNotSynced, message))
 }
@@ -241,10 +241,8 @@ pub async fn looks(
         let comparison = look(&ends, &scope, &mut translator, pops.as_mut()).await?;
         Ok((ends, comparison))
     };
-    let why = format!(
-        "{source} and {target} took longer than {} s to tell the progress of groups",
-        REQUEST_TIMEOUT.as_secs()
-    );
+    let why =
+        format!("reading consumer offsets from {source} and {target} took longer than {} s", REQUEST_TIMEOUT.as_secs());
     let late = || RequestError { code: ErrorCode::TimedOut, why };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let (ends, mut comparison) = timeout_at(deadline, looks).await.unwrap_or_else(|_| Err(late()))?;

@@ -12,6 +12,7 @@ pub(crate) mod buses;
 pub mod cluster;
 mod copying;
 mod hosted;
+mod meaning;
 mod other_links;
 mod standby;
 mod table;

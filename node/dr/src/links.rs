@@ -41,7 +41,7 @@ pub(crate) async fn client_with_masters(
 ) -> Result<(Client, Vec<Arc<str>>), RequestError> {
     let (client, masters) = client_and_masters(instances, name).await?;
     if masters.is_empty() {
-        return Err(RequestError::new(ErrorCode::Unreachable, format!("no broker of {name} has its master")));
+        return Err(RequestError::new(ErrorCode::Unreachable, format!("no broker of {name} has a reachable master")));
     }
     Ok((client, masters))
 }

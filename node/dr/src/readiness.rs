@@ -72,7 +72,7 @@ fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
     let (primary, standby) = (&link.primary, link.standby());
     Some(match subject {
         Subject::Copying => format!("{} copied to the end", is_or_are(facts.outgoing().count(), "topic")),
-        Subject::Topics => instances.primary.known().map(|_| "every selected topic is followed".to_owned())?,
+        Subject::Topics => instances.primary.known().map(|_| "every selected topic is replicated".to_owned())?,
         Subject::Copies => {
             let partitions = node.streams.iter().flat_map(|stream| &stream.partitions);
             match partitions.filter_map(|part| Some(part.figures.as_ref()?.verified.messages)).sum::<u64>() {
@@ -90,7 +90,7 @@ fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
         }
         Subject::Settings => format!("{standby} has the settings of {primary}"),
         Subject::Consumers if link.spec.groups.include.is_empty() => {
-            "no consumer group's offsets are replicated: each would begin where its settings say".to_owned()
+            "no consumer offsets are replicated: each group would start at its default position".to_owned()
         }
         Subject::Consumers => {
             let groups = &instances.groups.known()?.list.items;
@@ -100,14 +100,14 @@ fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
         Subject::Clients => {
             let clients = instances.clients.known()?;
             match (clients.at(primary).count(), clients.named(primary, |client| client.follows != Some(true))) {
-                (0, _) => format!("the brokers of {primary} know no client"),
+                (0, _) => format!("{primary} lists no connected clients"),
                 (_, None) => "every client follows".to_owned(),
                 (_, Some(named)) => format!("these clients are not known to follow, so move them yourself: {named}"),
             }
         }
         Subject::Transactions => instances.primary.known().map(|_| format!("no transaction is open at {primary}"))?,
         Subject::Delayed => match instances.delayed.known()?.messages? {
-            0 => format!("no message waits for its time at {primary}"),
+            0 => format!("no delayed messages are pending at {primary}"),
             count => format!("{} that are not due yet would be delivered at {standby}", counted(count, "message")),
         },
         Subject::Decision => format!("enough nodes survive the loss of the region of {primary}"),
@@ -127,7 +127,7 @@ fn passed(judgement: &Judgement<'_>, subject: Subject) -> Option<String> {
         }
         Subject::Rule => {
             let after = seconds(link.spec.failover_rule?.after_seconds.into());
-            format!("the link fails over by itself when {primary} has been silent for {after}")
+            format!("the link fails over automatically when {primary} has not answered for {after}")
         }
         Subject::Buses => buses::following(facts)?,
         Subject::OtherStreams => return None,

@@ -207,7 +207,7 @@ pub async fn look_with(
         look.has_more = cut(&mut look.differences, MOST_DIFFERENCES);
         Ok((ends, look))
     });
-    let why = format!("{primary} and {standby} took longer than {} s to tell their settings", CHECK_TIMEOUT.as_secs());
+    let why = format!("reading settings from {primary} and {standby} took longer than {} s", CHECK_TIMEOUT.as_secs());
     let (ends, look) = looked.await.unwrap_or_else(|_| Err(RequestError { code: ErrorCode::TimedOut, why }))?;
     let differing = look.differences.iter().map(|difference| difference.setting.clone());
     let new = board.note_drift(link.id, differing, scope, clock::now());
@@ -338,7 +338,7 @@ fn absence<T>(standby: &[(&str, Option<T>)]) -> Option<String> {
 fn unreported(instance: &Name) -> impl Fn(causeway_rocketmq::Error) -> RequestError {
     move |error| RequestError {
         code: code_of(&error),
-        why: format!("instance {instance} does not tell the settings of topics and consumer groups: {error}"),
+        why: format!("cannot read the settings of topics and consumer groups at instance {instance}: {error}"),
     }
 }
 

@@ -168,7 +168,7 @@ impl<'a> Recipient<'a> {
             Err(fate) => return Ok(fate),
         };
         if kept.unique_key.is_empty() {
-            return Ok(Fate::Impossible("it has no unique key, so nobody could tell that it was given".to_owned()));
+            return Ok(Fate::Impossible("it has no unique key, so its delivery could not be checked".to_owned()));
         }
         let group = kept.retried_by();
         // The delay of a retry starts when the message was sent back, not when it was produced. So does that
@@ -285,7 +285,9 @@ impl<'a> Recipient<'a> {
                 let is_enough = |level: &Duration| i64::try_from(level.as_millis()).is_ok_and(|level| level >= wait);
                 let level =
                     levels.iter().position(is_enough).and_then(|place| u32::try_from(place).ok()?.checked_add(1));
-                level.map(|level| Some(Delay::Level(level))).ok_or_else(|| "no delay level is so long".to_owned())
+                level
+                    .map(|level| Some(Delay::Level(level)))
+                    .ok_or_else(|| "its delay exceeds the longest delay level".to_owned())
             }
             _ => Err("the broker does not tell how long it can delay messages".to_owned()),
         }

@@ -75,7 +75,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
 pub(crate) fn following(facts: &Facts<'_>) -> Option<String> {
     let Users { follow, .. } = Users::of(facts.asker.view, facts.link);
     (facts.asker.sees_everything && !follow.is_empty())
-        .then(|| format!("these go on at the new primary: {}", named(follow)))
+        .then(|| format!("these continue at the new primary: {}", named(follow)))
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ pub fn undecidable_without(view: &State, instance: &Name) -> Option<String> {
     let is_majority_left = all.saturating_sub(lost) > all / 2;
     (!is_majority_left).then(|| {
         let all = counted(all, "voter");
-        format!("region {region}, where {instance} is, has {lost} of {all}: without it nothing can be decided")
+        format!("region {region} of {instance} has {lost} of {all}: if it is lost, no majority is left to fail over")
     })
 }
 

@@ -286,14 +286,14 @@ fn no_question_permits_what_another_refuses() {
 
 #[test]
 fn the_page_of_verdicts_has_the_table() {
-    const HEAD: &str =
-        "| kind | check | readiness | switchover | failover | rule | finish |\n|---|---|---|---|---|---|---|\n";
+    const HEAD: &str = "| kind | check | readiness | switchover | failover | rule | finish | meaning |\n|---|---|---|---|---|---|---|---|\n";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/specs/verdicts.md");
     let page = std::fs::read_to_string(path).unwrap();
     let mut wanted = [page.split_once(HEAD).unwrap().0, HEAD].concat();
     for kind in Kind::ALL {
         let verdicts = QUESTIONS.map(|question| word(kind.verdict(question))).join(" | ");
-        writeln!(wanted, "| `{}` | {} | {verdicts} |", kind.name(), kind.subject().name()).unwrap();
+        writeln!(wanted, "| `{}` | {} | {verdicts} | {} |", kind.name(), kind.subject().name(), kind.meaning())
+            .unwrap();
     }
     if page != wanted {
         std::fs::write(format!("{path}.tmp"), wanted).unwrap();
@@ -362,7 +362,7 @@ fn a_check_shows_all_of_its_findings() {
     link(&mut view).both_ways_since = Some(Timestamp(1));
     let mut facts = sound(&view);
     *edit(&mut facts.instances.primary) = Primary { closed: some(), unfollowed: some(), ..Primary::default() };
-    let both = "these topics are not followed yet: some; producers cannot write to 1 topic at qingdao: some";
+    let both = "these topics are not replicated yet: some; producers cannot write to 1 topic at qingdao: some";
     assert_eq!(check(facts, "topics").unwrap().message, both);
 }
 

@@ -55,17 +55,17 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         NewQueues(count) => format!("new queues hold {} without a copy", messages(count)),
         QueuesEnded(streams) => streams.explain(format!("messages of {} would stay behind", streams.named())),
-        PrimaryUnknown(failure) => format!("whether {from} has further messages is not known: {failure}"),
+        PrimaryUnknown(failure) => format!("cannot check {from} for new messages: {failure}"),
         LagUnknown => "how much would be lost is not known".to_owned(),
         WayBackStopped(obstacle) | Undecided(obstacle) => obstacle.to_string(),
         WayBackInterrupted(streams) => {
             streams.explain(format!("messages of {to} do not reach {from}: {}", streams.named()))
         }
-        WayBackMissing(topic) => format!("topic {topic} of {from} has no stream back yet"),
+        WayBackMissing(topic) => format!("topic {topic} is not replicated back to {from} yet"),
 
-        TopicsUnknown(failure) => format!("new topics are not found now: {failure}"),
+        TopicsUnknown(failure) => format!("cannot look for new topics: {failure}"),
         TopicsLeftOut(count, topic, why) => format!("{} left out; {topic}: {why}", is_or_are(*count, "selected topic")),
-        TopicsNew(topics) => format!("these topics are not followed yet: {}", named(topics)),
+        TopicsNew(topics) => format!("these topics are not replicated yet: {}", named(topics)),
         TopicsClosed(topics) => {
             format!("producers cannot write to {} at {from}: {}", counted(topics.len(), "topic"), named(topics))
         }
@@ -81,7 +81,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
 
         Comparing(why) => {
-            let message = format!("what {to} lacks is not known until its topics are compared with those of {from}");
+            let message = format!("the topics of {to} are not compared with {from} yet, so messages may be missing");
             listed([message].into_iter().chain(why.clone()))
         }
         Filling(count) => format!("{to} is being filled, and still lacks {}", messages(count)),
@@ -99,7 +99,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             "the topics of stream {} differed too much for an exact comparison, so some messages may be stored twice",
             streams.named()
         ),
-        CopiesUnknown(at, failure) => format!("whether {at} has lost messages is not known: {failure}"),
+        CopiesUnknown(at, failure) => format!("cannot check {at} for lost messages: {failure}"),
 
         StandbyAway(failure) => format!("{to} does not answer: {failure}"),
         StandbyBrokersAway(away) => format!("no answer from {} of {to}", joined(away)),
@@ -107,7 +107,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("{to} could not take over: {}", listed(problems.clone()))
         }
         StandbyLacksTopics(topics) => format!("topics are missing at the brokers of {to}: {}", named(topics)),
-        StandbyUnknown(failure) => format!("whether applications could work at {to} is not known: {failure}"),
+        StandbyUnknown(failure) => format!("cannot check that applications would work at {to}: {failure}"),
         StandbyOpen(topics) => {
             format!("producers can write to {} at {to}: {}", counted(topics.len(), "topic"), named(topics))
         }
@@ -115,7 +115,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("topics cannot be closed at {}, so producers can always write there", named(instances))
         }
         GroupsUnlisted if facts.asker.whole.named_only(from).is_none() => format!(
-            "{from} tells the topics of its groups only every 5 minutes, and groups skip messages that they have \
+            "{from} lists the topics of its groups only every 5 minutes, and groups skip messages that they have \
              popped and not acknowledged"
         ),
         GroupsUnlisted => format!(
@@ -129,7 +129,10 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("{to} would refuse these users of {from}, for their name, password or rights: {}", users(names))
         }
         AdminsRefused(names) => {
-            format!("{to} would refuse applications that sign as these administrators of {from}: {}", users(names))
+            format!(
+                "{to} would refuse applications that authenticate as these administrators of {from}: {}",
+                users(names)
+            )
         }
         SettingsDiffer(differences) => {
             listed(differences.iter().map(|Difference { setting, at_primary, at_standby, why, .. }| {
@@ -137,10 +140,12 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
                     return format!("{} is not named at {to}: {why}", setting.of);
                 } else if setting.name == "exists" && at_primary == "true" {
                     return format!("{} is missing at brokers of {to}: {why}", setting.of);
+                } else if setting.name == "exists" {
+                    return format!("{} exists only at {to}: {why}", setting.of);
                 }
                 let what =
                     if setting.of == "*" { setting.name.clone() } else { format!("{}/{}", setting.of, setting.name) };
-                format!("{what} is {at_standby} at {to} and {at_primary} at {from}: {why}")
+                format!("setting {what} is {at_standby} at {to}, but {at_primary} at {from}: {why}")
             }))
         }
         OrderDiffers(topics) => {
@@ -163,21 +168,18 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("group {group} would skip {count} from before the start of the link, or left out after a fault")
         }),
         SkipsAhead(counts) => by_group(counts, |group, count| {
-            format!("group {group} would skip {count}, because its offsets at {to} are further than at {from}")
+            format!("group {group} would skip {count}, because its offsets at {to} are ahead of those at {from}")
         }),
         SkipsUnsynced(counts) | SkipsUnselected(counts) => {
             by_group(counts, |group, count| format!("group {group} has no offset at {to}, and could skip {count}"))
         }
-        SkipsUnknown(failure) => format!("whether consumer groups would skip messages is not known: {failure}"),
-        NoGroups => "no consumer group's offsets are replicated: each would begin where its settings say".to_owned(),
+        SkipsUnknown(failure) => format!("cannot check whether consumer groups would skip messages: {failure}"),
+        NoGroups => "no consumer offsets are replicated: each group would start at its default position".to_owned(),
         GroupsNotSynced(groups) => {
             format!("{} not replicated, or only in part: {}", is_or_are(groups.len(), "consumer group"), named(groups))
         }
         GroupsAtStandby(groups) => {
-            format!(
-                "these groups have offsets at {to} that this link did not write, and would go on from them: {}",
-                named(groups)
-            )
+            format!("these groups would resume at offsets at {to} that this link did not write: {}", named(groups))
         }
         RetriesStay => {
             format!("waiting retries stay at {from}: keep a consumer of each group there until they are done")
@@ -185,20 +187,20 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
 
         TransactionsOpen(count) => match (counted(*count, "open transaction"), question) {
             (open, Question::Switchover) if facts.may_stay(ClientKind::Producer) => {
-                format!("keep a producer of each group at {from} until it has decided {open}")
+                format!("keep a producer of each group at {from} until it has committed or rolled back {open}")
             }
             (open, Question::Switchover) => {
                 format!("{from} would decide {open} with their producers, and the link would copy them")
             }
             (open, _) => format!("{open} would be missing after a failover until {from} returns"),
         },
-        TransactionsUnknown => format!("how many transactions are open at {from} is not known"),
+        TransactionsUnknown => format!("the number of open transactions at {from} is unknown"),
         DelayedUnprotected(count) => format!("{} that are not due yet would be lost with {from}", messages(count)),
         DelayedUndeliverable(count, why) => format!("{} are not due yet; {why}", messages(count)),
         DelayedUnknown(Some(failure)) => {
-            format!("how many messages wait for their time at {from} is not known: {failure}")
+            format!("cannot count the delayed messages at {from}: {failure}")
         }
-        DelayedUnknown(None) => format!("{from} does not tell how many messages wait for their time"),
+        DelayedUnknown(None) => format!("{from} does not report its number of delayed messages"),
 
         NoMajority(why) | MajorityAtPrimary(why) | LinksConflict(why) => why.clone(),
         VotersAway(nodes) => {
@@ -206,7 +208,8 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         RegionsUnknown(nodes) => {
             format!(
-                "it is unknown whether the nodes outlast the region of {from}: no region is set for {}",
+                "cannot tell whether a majority of nodes survives the loss of the region of {from}: no region is set \
+                 for {}",
                 named(nodes)
             )
         }
@@ -224,15 +227,16 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             "if the region of {to} is lost, new clients get no route to {from} until you run causeway cluster \
              serve-routes"
         ),
-        RuleWaits(why) => format!("{from} is silent, and the rule does not apply: {why}"),
-        RuleWithoutObserver => "the rule can never apply: no voter is in a third region".to_owned(),
+        RuleWaits(why) => format!("{from} does not answer, but automatic failover does not start: {why}"),
+        RuleWithoutObserver => "automatic failover can never start: no voter is in a third region".to_owned(),
 
         BusesStay(Private(names)) if facts.asker.sees_everything => {
             format!("these are not protected, and stop if their instance is lost: {}", named(names))
         }
         BusesStay(_) => format!("event buses use topics of link {name}, and are not protected"),
         StreamsStay(streams) => format!(
-            "these streams do not follow the link, and wait while their instance is lost or their target is closed: {}",
+            "these streams do not switch with the link, and wait while their instance is lost or their target is \
+             closed: {}",
             named(streams)
         ),
         Spare => "it is a spare and copies nothing: ask the links that connect its instances".to_owned(),
@@ -241,7 +245,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         }
         SpareLeavesTopics(topics) => format!("it is a spare, and no other link copies {}", named(topics)),
         LinkStays(other) => {
-            format!("{} could not follow a move to {to}, and would keep copying from {from}", link(facts.asker, other))
+            format!("{} would keep copying from {from} after a move to {to}", link(facts.asker, other))
         }
         GroupsElsewhere(at, groups) => {
             format!(
@@ -254,7 +258,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
              copied"
         ),
         OriginAnswers(origin) => format!("{origin} answers, and {from} only passes its messages on"),
-        CannotFollow(other) => format!("this link could not follow a move to {other}"),
+        CannotFollow(other) => format!("this link could not copy from {other} after a move there"),
     }
 }
 
@@ -374,8 +378,12 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
             "name their topics at the source of a one-way link that copies them without a filter or transform"
                 .to_owned()
         }
-        BusesStay(_) => "they follow links once the upgrade is finished: causeway cluster finish-upgrade".to_owned(),
-        StreamsStay(_) => "an event stream follows it: see the guide \"Switchover and failover\"".to_owned(),
+        BusesStay(_) => {
+            "they switch with links once the upgrade is finished: causeway cluster finish-upgrade".to_owned()
+        }
+        StreamsStay(_) => {
+            "use an event stream, which switches with the link: see the guide \"Switchover and failover\"".to_owned()
+        }
         Spare | SpareUnconnected | SpareLeavesTopics(_) | LinksConflict(_) | LinkStays(_) | CopiesFromStandby(_)
         | OriginAnswers(_) | CannotFollow(_) => "causeway explain CWY-0132".to_owned(),
         PrimaryAnswers

@@ -55,7 +55,7 @@ impl Fence<'_> {
         let (mut faults, mut others) = (BTreeSet::new(), BTreeSet::new());
         for master in &masters {
             let unreported = |error: Error| {
-                let why = format!("instance {} does not tell what users may do: {error}", self.instance);
+                let why = format!("cannot read the permissions of users at instance {}: {error}", self.instance);
                 RequestError { code: code_of(&error), why }
             };
             let users = client.users(master).await.map_err(unreported)?;
@@ -180,7 +180,7 @@ impl Fence<'_> {
             let mut writes = Vec::new();
             for master in masters {
                 let rights = client.access_entries(master).await.map_err(|error| self.refused(&error))?;
-                let mut rights = rights.ok_or_else(|| format!("broker {master} does not go by policies any more"))?;
+                let mut rights = rights.ok_or_else(|| format!("broker {master} no longer enforces ACL policies"))?;
                 let own = |name: &String| (name.clone(), rights.remove(name).unwrap_or_default());
                 let of_users: Vec<_> = self.users.iter().map(own).collect();
                 writes.extend(of_users.into_iter().map(|(name, rights)| write(Arc::clone(master), name, rights)));
@@ -191,11 +191,11 @@ impl Fence<'_> {
                 return Ok(());
             }
         }
-        Err(format!("what users may do at {} does not stay as it is written", self.instance))
+        Err(format!("the permissions at {} differ from those that were written", self.instance))
     }
 
     fn refused(&self, error: &Error) -> String {
-        format!("what users may do at {} is not changed everywhere: {error}", self.instance)
+        format!("the permissions at {} are not updated on all brokers: {error}", self.instance)
     }
 }
 

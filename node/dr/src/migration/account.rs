@@ -58,7 +58,7 @@ pub(super) fn account(view: &State, options: &Options, facts: &Facts, at: Timest
     }
     for broker in &facts.old.absent {
         let list = if names(&options.abandon_brokers, Some(broker)) { &mut abandoned } else { &mut remaining };
-        let message = format!("the master of broker {broker} of {old} is away");
+        let message = format!("the master of broker {broker} of {old} is unreachable");
         list.push(remainder(Kind::Unknown, message, "start it, or use --abandon-broker if it is gone for good"));
     }
     remaining.sort_by_key(|one| one.kind);

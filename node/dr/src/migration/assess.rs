@@ -190,8 +190,9 @@ pub(super) fn report(view: &State, options: &Options, facts: &Facts, at: Timesta
             name: name.to_string(),
             version: broker.release.map(|release| release.to_string()),
         }));
-        missing
-            .extend(survey.absent.iter().map(|broker| format!("the master of broker {broker} of {instance} is away")));
+        missing.extend(
+            survey.absent.iter().map(|broker| format!("the master of broker {broker} of {instance} is unreachable")),
+        );
         missing.extend(survey.missing.iter().cloned());
     }
     let load = waves::Load::of(&topics);

@@ -174,7 +174,7 @@ impl Copied {
     ) -> Result<(), RequestError> {
         let (broker, queue) = (&partition.target.broker, queue_of(&stream.spec.target.topic, &partition.target));
         if target.absent.contains(broker) {
-            let why = format!("the master of broker {broker} of {} is away", self.instance);
+            let why = format!("the master of broker {broker} of {} is unreachable", self.instance);
             return Err(RequestError::new(ErrorCode::Unreachable, why));
         }
         let Some((topic, checkpoint)) = target.topics.get(&self.topic).zip(partition.checkpoint.as_ref()) else {

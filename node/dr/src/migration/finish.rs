@@ -191,6 +191,6 @@ async fn warnings_at(context: &Context, link: &Link, old: &Name, sees_everything
     if warnings.len() < remaining.len() {
         warnings.push(format!("more may remain at {old}, which `causeway migration finish` lists"));
     }
-    warnings.extend(failure.map(|why| format!("it is not known what else remains at {old}: {why}")));
+    warnings.extend(failure.map(|why| format!("cannot check what else remains at {old}: {why}")));
     warnings
 }

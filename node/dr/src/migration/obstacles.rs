@@ -258,7 +258,13 @@ impl Found {
         }
         for topic in old.transactions.keys().flatten() {
             let advice = "keep their producers at the old instance until each is committed or rolled back";
-            self.add(Warning, Kind::Transaction, topic, "open transactions can end only where they began", advice);
+            self.add(
+                Warning,
+                Kind::Transaction,
+                topic,
+                "open transactions can be committed only at the old instance",
+                advice,
+            );
         }
         for group in old.retries().into_keys() {
             let advice = "move a group while none of its messages fail";

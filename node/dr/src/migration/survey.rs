@@ -202,7 +202,8 @@ impl<'a> Reader<'a> {
             Err(Error::NotNamed(_)) => Vec::new(),
             Err(error) if error.class() == Some(Class::NotSupported) => {
                 let why = format!(
-                    "{name} lists no topics; name them: causeway instance update {name} --own-group GROUP --topic TOPIC \
+                    "{name} lists no topics; name them: causeway instance update {name} --own-group GROUP --topic \
+                     TOPIC \
                      --group GROUP"
                 );
                 return Err(RequestError::new(ErrorCode::Unsupported, why));
@@ -211,7 +212,10 @@ impl<'a> Reader<'a> {
         };
         let masters: Vec<_> = listed.iter().filter(|info| info.master.is_some()).map(|info| &info.name).collect();
         if masters.is_empty() && !client.is_hosted() {
-            return Err(RequestError::new(ErrorCode::Unreachable, format!("no broker of {name} has its master")));
+            return Err(RequestError::new(
+                ErrorCode::Unreachable,
+                format!("no broker of {name} has a reachable master"),
+            ));
         }
         survey.absent.extend(listed.iter().map(|info| info.name.to_string()).chain(instance.brokers.keys().cloned()));
         let mut of_brokers = survey.absent.clone();
@@ -229,7 +233,7 @@ impl<'a> Reader<'a> {
             }
         }
         for (broker, _) in survey.brokers.iter().filter(|(_, broker)| broker.settings.is_empty() && !survey.is_hosted) {
-            survey.missing.insert(format!("broker {broker} of {name} does not tell its configuration"));
+            survey.missing.insert(format!("cannot read the configuration of broker {broker} of {name}"));
         }
         reader.tables(&mut survey, &of_brokers).await;
         if let Some(hosted) = &instance.spec.extensions.hosted {
@@ -269,7 +273,7 @@ impl<'a> Reader<'a> {
                 return Err(RequestError::new(ErrorCode::InvalidRequest, why));
             }
             let gone = topics.iter().filter(|topic| !survey.topics.contains_key(*topic));
-            survey.missing.extend(gone.map(|topic| format!("topic {topic} of {name} has no route")));
+            survey.missing.extend(gone.map(|topic| format!("instance {name} has no route for topic {topic}")));
         }
         Ok((reader, survey))
     }
@@ -376,7 +380,7 @@ impl<'a> Reader<'a> {
                 survey.transactions.entry(Some(topic)).or_default().add(count, until);
             }
             if delayed.is_none() {
-                survey.missing.insert(format!("broker {broker} of {name} does not tell its configuration"));
+                survey.missing.insert(format!("cannot read the configuration of broker {broker} of {name}"));
             }
             for (full, waiting) in delayed.unwrap_or_default() {
                 let topic = match full {

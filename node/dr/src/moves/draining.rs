@@ -70,7 +70,8 @@ pub(super) async fn drain(
         let client = &client;
         async move {
             let end = client.maximum_offset(queue).await;
-            end.map(|end| ((*id).clone(), end)).map_err(|error| format!("topic {} of {from}: {error}", queue.topic))
+            end.map(|end| ((*id).clone(), end))
+                .map_err(|error| format!("cannot read topic {} at {from}: {error}", queue.topic))
         }
     });
     // Ordered, so that the error is the same at each attempt.
@@ -130,7 +131,7 @@ async fn expect_all_queues(client: &Client, view: &State, link: &Link, from: &Na
         let route = match client.refresh_route(topic).await {
             Ok(route) => route,
             Err(causeway_rocketmq::Error::TopicMissing { .. }) if !awaits_deletion => return Ok(()),
-            Err(error) => return Err(format!("topic {topic} of {from}: {error}")),
+            Err(error) => return Err(format!("cannot read topic {topic} at {from}: {error}")),
         };
         let known = view.partitions_of(stream.id).map(|(id, partition)| partition.source(id).queue_id());
         let known: BTreeSet<QueueId> = known.collect();
@@ -162,7 +163,9 @@ fn expect_quiet(
     });
     let quiet = QUIET.as_secs().max(operation.route_seconds.into());
     if known.since.elapsed().as_secs() < quiet {
-        return Err(format!("{from} cannot close its topics, and has to be quiet for {quiet} s: stop its producers"));
+        return Err(format!(
+            "{from} cannot close its topics, and must receive no message for {quiet} s: stop its producers"
+        ));
     }
     Ok(())
 }
@@ -189,11 +192,11 @@ fn expect_drained(
         }
         let looked = arrivals.began.elapsed();
         if looked < time_limit {
-            return Err(format!("producers may send by the routes that they know for {} s", time_limit.as_secs()));
+            return Err(format!("producers may still use cached routes for {} s", time_limit.as_secs()));
         }
         if arrivals.since.elapsed() < QUIET && looked < time_limit.saturating_mul(2).saturating_add(QUIET) {
             return Err(if arrivals.since == arrivals.began {
-                format!("{from} has to be quiet for {} s", QUIET.as_secs())
+                format!("{from} must receive no message for {} s", QUIET.as_secs())
             } else {
                 format!("messages still arrive at {from}")
             });
@@ -243,7 +246,7 @@ pub fn unready(view: &State, link: &Link, from: &Name) -> Option<String> {
 #[must_use]
 pub fn lacking_stream_back(view: &State, link: &Link, from: &Name) -> Option<String> {
     let lacking = view.topics_without_reverse_stream(link).into_iter().find(|found| found.source.instance == *from)?;
-    Some(format!("topic {} of {from} has no stream back yet", lacking.source.topic))
+    Some(format!("topic {} is not replicated back to {from} yet", lacking.source.topic))
 }
 
 #[cfg(test)]

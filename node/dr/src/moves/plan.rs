@@ -170,7 +170,7 @@ impl<'a> Move<'a> {
         let (facts, link) = (&self.judgement.facts, self.link());
         let followers = facts.asker.whole.followers(link, &link.primary, self.kind).into_iter().map(|(other, to)| {
             let other = text::link(facts.asker, &other.spec.name);
-            format!("{other} would follow, and copy from {} to {to}", link.standby())
+            format!("{other} would then copy from {} to {to}", link.standby())
         });
         followers.chain(buses::following(facts)).collect()
     }
@@ -264,9 +264,9 @@ fn overrides(findings: &[FindingView], skipped: u64) -> Option<String> {
     let has = |verdict| findings.iter().any(|finding| finding.verdict == verdict);
     match (has(MoveVerdict::Refused), has(MoveVerdict::NeedsForce), has(MoveVerdict::NeedsAcceptance)) {
         (true, ..) | (_, false, false) => None,
-        (_, true, false) => Some("--force moves all the same".to_owned()),
-        (_, false, true) => Some(format!("--accept-skipped {skipped} moves all the same")),
-        (_, true, true) => Some(format!("--force --accept-skipped {skipped} moves all the same")),
+        (_, true, false) => Some("--force proceeds anyway".to_owned()),
+        (_, false, true) => Some(format!("--accept-skipped {skipped} proceeds anyway")),
+        (_, true, true) => Some(format!("--force --accept-skipped {skipped} proceeds anyway")),
     }
 }
 

@@ -238,8 +238,7 @@ impl SourceSettings {
                     }
                 }
                 Err(error) => {
-                    settings.missing =
-                        Some(format!("broker {broker} does not tell the settings of its groups: {error}"))
+                    settings.missing = Some(format!("cannot read the group settings of broker {broker}: {error}"))
                 }
             }
         }

@@ -195,7 +195,7 @@ async fn sync<P: Proposer + Sync>(keeping: &OffsetSync<P>, id: LinkId, mut memor
                 return (way.0.clone(), memory);
             }
             let before = std::mem::take(&mut memory.remarks).failures;
-            let late = || format!("the look took longer than {} s", CHECK_TIMEOUT.as_secs());
+            let late = || format!("the check timed out after {} s", CHECK_TIMEOUT.as_secs());
             let visited = timeout(CHECK_TIMEOUT, visitor.visit(&mut memory)).await;
             match visited.map_or_else(|_| Err(late()), |visited| visited.map_err(|failure| failure.why)) {
                 Ok(absent) => memory.note_absent(&link.spec.name, absent.map(|failure| failure.why)),
@@ -287,7 +287,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
                     continue;
                 }
                 Some(home) if home == target => {
-                    format!("its consumers move it at {target}, or did: it is left alone there")
+                    format!("its consumers have committed offsets at {target}, so the link does not overwrite them")
                 }
                 Some(_) if at_standby.contains(place) => continue,
                 Some(_) => {
@@ -429,7 +429,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             // be redelivered.
             if obstacle.is_none() && !written.is_empty() && matches!(ends.is_consumed_at_target(group).await, Ok(true))
             {
-                why = Some(format!("its consumers connected to {} while its progress was written", self.way.1));
+                why = Some(format!("its consumers connected to {} while its offsets were being written", self.way.1));
             }
             (group, written, why)
         });

@@ -70,7 +70,7 @@ pub(super) async fn compare(
         (Ok(_), None) => Vec::new(),
         (Ok(_), Some(_)) => {
             let why =
-                format!("the primary {} has access control 2.0 and tells its users: omit --acl-file", link.primary);
+                format!("the primary {} has access control 2.0 and lists its users: omit --acl-file", link.primary);
             return Err(RequestError { code: ErrorCode::InvalidRequest, why });
         }
         (Err(_), Some(file)) => {
@@ -106,8 +106,8 @@ pub(super) async fn compare(
         let standby: Vec<_> = there.values().map(|table| without_fences(table.rights_of(name))).collect();
         let is_fenced = there.values().zip(&standby).any(|(table, open)| table.rights_of(name) != open);
         let kept = match (is_own, is_fenced) {
-            (true, _) => Some("Causeway signs with it there, and is not to be locked out: mqadmin updateAcl"),
-            (_, true) => Some("a switchover keeps it from sending there: align when producers are back"),
+            (true, _) => Some("Causeway uses this user there, and could lock itself out: use mqadmin updateAcl"),
+            (_, true) => Some("a switchover has fenced this user there: sync settings after switching back"),
             _ => None,
         };
         let standby = standby.iter().map(Vec::as_slice).collect();
@@ -142,7 +142,7 @@ async fn listed((client, instance): (&Client, &Name), brokers: &[Arc<str>]) -> R
                 format!("instance {instance} has no users to compare: broker {broker} has no access control")
             }
             ListedAccounts::Untold => format!(
-                "broker {broker} of instance {instance} does not tell its users: give its plain_acl.yml with --acl-file"
+                "broker {broker} of instance {instance} does not list its users: pass its plain_acl.yml with --acl-file"
             ),
         };
         Err(RequestError { code: ErrorCode::Unsupported, why })
@@ -213,12 +213,12 @@ fn without_users(instance: &Name, broker: &str) -> RequestError {
 pub(super) fn unreported(instance: &Name) -> impl Fn(Error) -> RequestError {
     move |error| {
         let needed = match error.class() {
-            Some(Class::NoPermission) => "; Causeway needs Get on Cluster:* there, and Update to align",
+            Some(Class::NoPermission) => "; Causeway needs Get on Cluster:* there, and Update to sync settings",
             _ => "",
         };
         RequestError {
             code: code_of(&error),
-            why: format!("instance {instance} does not tell its users: {error}{needed}"),
+            why: format!("cannot list the users of instance {instance}: {error}{needed}"),
         }
     }
 }

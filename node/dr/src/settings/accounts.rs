@@ -143,7 +143,12 @@ pub(super) fn entries(
             listed.into_iter().partition(|(name, _)| is_literal(name));
         left.extend(patterns.into_iter().map(|(name, right)| {
             let why = "access control 1.0 has no patterns, so this matches nothing at the primary";
-            left_out(user, (&format!("{kind}:{name}"), right), why, "if it is to hold there, mqadmin updateAcl")
+            left_out(
+                user,
+                (&format!("{kind}:{name}"), right),
+                why,
+                "if the standby needs it, add it with mqadmin updateAcl",
+            )
         }));
         let (all, usual) = (entry(AccessPolicy::Default, "*", default), allowed(default, possible));
         if all.is_allowed {

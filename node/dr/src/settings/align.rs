@@ -73,7 +73,7 @@ fn alignable(look: &DriftReport) -> BTreeMap<(Kind, &str), Changes<'_>> {
 pub async fn in_use(ends: &Ends, look: &DriftReport, link: &Link) -> Left {
     let standby = link.standby();
     let connected = || format!("its consumers are connected to {standby}: end them there, and sync settings again");
-    let unknown = |error: Error| format!("who consumes with it at {standby} is not known: {error}");
+    let unknown = |error: Error| format!("cannot list its consumers at {standby}: {error}");
     let groups = alignable(look).into_iter().filter(|((kind, _), _)| *kind == Kind::Group);
     let groups: BTreeMap<&str, Changes<'_>> = groups.map(|((_, group), changes)| (group, changes)).collect();
     let asked = futures::stream::iter(groups.keys().copied()).map(|group| async move {
@@ -143,7 +143,7 @@ fn topic_of(change: &Change) -> Option<&String> {
 }
 
 pub(super) fn interrupted() -> String {
-    "there was no time left, or the link was changed meanwhile: sync settings again".to_owned()
+    "the sync timed out, or the link changed meanwhile: sync settings again".to_owned()
 }
 
 /// Applies changes one by one, so that a refused one does not block the others.
@@ -182,7 +182,7 @@ async fn write_topic(
 }
 
 pub(super) fn refused(broker: &str, error: &Error) -> String {
-    format!("broker {broker} did not take it: {error}")
+    format!("broker {broker} refused the change: {error}")
 }
 
 /// Settings to write; `None` if they are already in place.

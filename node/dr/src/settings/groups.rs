@@ -12,11 +12,11 @@ use crate::settings::{Difference, Remedy, Setting, absence};
 const SETTINGS: [(&str, &str); 7] = [
     (MAY_CONSUME, "its consumers get nothing where this is false"),
     ("consumeBroadcastEnable", "consumers that broadcast are refused where this is false"),
-    ("consumeMessageOrderly", "consumers of proxies are given messages in their order only where this is true"),
-    ("groupRetryPolicy", "messages that fail come again after other times"),
-    ("notifyConsumerIdsChangedEnable", "queues wait longer for another consumer when one ends, where this is false"),
+    ("consumeMessageOrderly", "consumers behind proxies get messages in order only if this is true"),
+    ("groupRetryPolicy", "failed messages are retried at different intervals"),
+    ("notifyConsumerIdsChangedEnable", "rebalancing after a consumer stops is slower if this is false"),
     (RETRY_QUEUES, "retries go to fewer queues, so fewer consumers take part in them"),
-    ("retryMaxTimes", "messages that fail are tried another number of times before they become dead letters"),
+    ("retryMaxTimes", "failed messages get a different number of retries before they become dead letters"),
 ];
 
 /// Differences between a group's settings at the primary and those on each broker of the standby that needs the group.
@@ -31,7 +31,7 @@ pub fn differences(group: &str, primary: &Value, standby: &[(&str, Option<&Value
     };
     let mut found = Vec::new();
     if let Some(there) = absence(standby) {
-        let why = "its consumers are refused, or given the usual settings of the broker";
+        let why = "its consumers are refused, or get the default settings of the broker";
         found.push(difference("exists", "true".to_owned(), there, why, Change::CreateGroup(primary.clone())));
     }
     for (name, why) in SETTINGS {

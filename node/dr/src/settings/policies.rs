@@ -65,7 +65,7 @@ impl RightsPair<'_> {
         let only_there: BTreeMap<Key<'_>, &AccessEntry> = others.filter(is_only_there).collect();
         found.extend(only_there.into_iter().map(|(key, entry)| {
             let stays = Remedy::by_hand("it stays: if the primary should have it too, mqadmin updateAcl there");
-            self.difference(key, (NONE, &reported(entry)), "it is another thing to be this user there", stays)
+            self.difference(key, (NONE, &reported(entry)), "the user has other permissions at the standby", stays)
         }));
         found
     }
@@ -82,14 +82,18 @@ impl RightsPair<'_> {
         let there: BTreeSet<String> = self.there(wanted).map(text).filter(|there| *there != reported(wanted)).collect();
         if !there.is_empty() {
             let there = there.into_iter().collect::<Vec<_>>().join("; ");
-            let why = if wanted.is_allowed { "clients of the user are refused" } else { "the user may do more" };
+            let why = if wanted.is_allowed {
+                "the standby refuses clients of this user"
+            } else {
+                "the user has more permissions at the standby"
+            };
             found.push(self.difference(key(wanted), (&reported(wanted), &there), why, self.remedy(pairs, pair)));
         }
         let addresses: BTreeSet<String> = self.there(wanted).flatten().map(from).collect();
         if addresses.iter().any(|there| *there != from(wanted)) {
             let there = addresses.into_iter().collect::<Vec<_>>().join("; ");
-            let by_hand = "addresses belong to each instance: if they are the wrong ones there, mqadmin updateAcl";
-            let why = "it holds for clients at other addresses";
+            let by_hand = "client addresses are not synced: correct them with mqadmin updateAcl if needed";
+            let why = "it applies to other client addresses";
             let mut difference = self.difference(key(wanted), (&from(wanted), &there), why, Remedy::by_hand(by_hand));
             difference.setting.name.push_str(" from");
             found.push(difference);
@@ -103,13 +107,13 @@ impl RightsPair<'_> {
     /// counts that overlaps with the allowed resource.
     fn remedy(&self, pairs: &[Pair<'_>], (here, wanted): &Pair<'_>) -> Remedy {
         let by_hand = if !is_plain(&wanted.resource) {
-            "it is about the whole instance: if it is to hold there as well, mqadmin updateAcl"
+            "it covers the whole instance: if the standby needs it, add it with mqadmin updateAcl"
         } else if !self.naming.is_whole(&here.resource) {
-            "it is about more than the link copies: name there what the user needs, mqadmin updateAcl"
+            "it covers more than the link copies: grant what the user needs with mqadmin updateAcl"
         } else if self.is_denied_there(pairs, wanted) {
-            "somebody denied it there, or some of it: if that is over, mqadmin updateAcl"
+            "the standby denies all or part of it: lift that with mqadmin updateAcl if it is outdated"
         } else if self.lacks_a_deny(pairs, here) {
-            "the primary denies some of it, and that is left to you: take the deny along first, mqadmin updateAcl"
+            "the primary denies part of it: first add that denial at the standby with mqadmin updateAcl"
         } else {
             return AccessChange::PutEntry(wanted.clone()).into();
         };
@@ -155,8 +159,9 @@ impl RightsPair<'_> {
         if keys.contains(&key) || self.standby.iter().all(is_there) {
             return None;
         }
-        let by_hand = format!("the link calls it otherwise than {}: mqadmin createAcl", entry.resource);
-        let why = "clients of the user are refused";
+        let by_hand =
+            format!("the link renames {}: grant it under the new name with mqadmin createAcl", entry.resource);
+        let why = "the standby refuses clients of this user";
         Some(self.difference(key, (&reported(entry), NONE), why, Remedy::ByHand(by_hand)))
     }
 

@@ -21,13 +21,13 @@ const ORDERED: &str = "FIFO";
 const ATTRIBUTES: [(&str, &str, &str); 4] = [
     (MESSAGE_TYPE, "NORMAL", "proxies refuse messages of another type than the topic's"),
     (CLEANUP_POLICY, "DELETE", "other messages are kept: COMPACTION keeps only the newest of each key"),
-    (QUEUE_TYPE, "SimpleCQ", "batches are stored and counted in another way"),
-    ("reserve.time", "-1", "messages are kept for another time"),
+    (QUEUE_TYPE, "SimpleCQ", "batches are stored and counted differently"),
+    ("reserve.time", "-1", "messages have a different retention time"),
 ];
 
 /// `mqadmin updateTopic` resets omitted settings to its own defaults.
 const UPDATE_TOPIC: &str =
-    "mqadmin updateTopic, with its queue counts and its permission there: what is not given is reset";
+    "run mqadmin updateTopic with the current queue counts and permission, as it resets omitted ones";
 
 #[derive(Debug)]
 pub struct TopicPair<'a> {
@@ -52,7 +52,7 @@ impl TopicPair<'_> {
         // The link itself reports topics that no longer exist at the primary.
         let Some(first) = self.primary.first() else { return Vec::new() };
         if self.standby.is_empty() {
-            let by_hand = "if it was not taken away for good, make it again there; otherwise exclude it from the link";
+            let by_hand = "create the topic again at the standby, or exclude it from the link";
             let remedy = Remedy::ByHand(by_hand.to_owned());
             return vec![self.difference("exists", ("true", "false"), "producers and consumers find no topic", remedy)];
         }
@@ -62,7 +62,7 @@ impl TopicPair<'_> {
         found.extend(self.permission());
         let order = self.standby.iter().map(|settings| settings.order.to_string());
         let remedy = || Remedy::Align(Change::Order { topic: self.at_standby.to_owned(), order: first.order });
-        let why = "brokers and tools treat a topic as ordered only where it says so";
+        let why = "brokers and tools treat only topics with this flag as ordered";
         found.extend(self.compared("order", first.order.to_string(), order, why, remedy));
         if self.has_attributes {
             found.extend(self.attributes(first));
@@ -123,8 +123,8 @@ impl TopicPair<'_> {
         let is_ordered = |settings: &TopicSettings| settings.order || value_of(settings, MESSAGE_TYPE) == ORDERED;
         let remedy = if self.is_open() && self.primary.iter().chain(&self.standby).any(is_ordered) {
             Remedy::ByHand(format!(
-                "producers may send to it there, and with more queues messages of one key go to another one, before \
-                 older ones are consumed: when none is on its way, {UPDATE_TOPIC}"
+                "the topic is open for producers there, and more queues would reorder messages of a key: once it has \
+                 no backlog, {UPDATE_TOPIC}"
             ))
         } else {
             let each = queues_per_master(usize::try_from(here).unwrap_or(usize::MAX), self.standby.len());
@@ -167,7 +167,7 @@ impl TopicPair<'_> {
         };
         let all = |may: fn(&TopicSettings) -> bool| self.standby.iter().all(may);
         let values = (text(any(reads), any(writes)), text(all(reads), all(writes)));
-        let by_hand = "somebody took it away there: if that is over, mqadmin updateTopicPerm";
+        let by_hand = "the permission was revoked at the standby: restore it with mqadmin updateTopicPerm";
         Some(self.difference("permission", values, why, Remedy::ByHand(by_hand.to_owned())))
     }
 
@@ -178,7 +178,7 @@ impl TopicPair<'_> {
             let here = value_of(first, name).to_owned();
             let there = self.standby.iter().map(|settings| value_of(settings, name).to_owned());
             let known = ATTRIBUTES.iter().find(|(known, ..)| *known == name);
-            let why = known.map_or("the topic behaves in another way", |(.., why)| why);
+            let why = known.map_or("the topic behaves differently", |(.., why)| why);
             let remedy = || match name {
                 MESSAGE_TYPE if !self.is_open() => {
                     let topic = self.at_standby.to_owned();
@@ -188,10 +188,10 @@ impl TopicPair<'_> {
                     "producers may send to it there, and would be refused: when they send messages of the new type, \
                      {UPDATE_TOPIC}"
                 )),
-                CLEANUP_POLICY | QUEUE_TYPE => Remedy::ByHand(
-                    "brokers do not change it in a topic that exists: only a new topic can have it".to_owned(),
-                ),
-                _ => Remedy::ByHand(format!("messages may be lost by it: when that is wanted, {UPDATE_TOPIC}")),
+                CLEANUP_POLICY | QUEUE_TYPE => {
+                    Remedy::ByHand("brokers cannot change it for an existing topic: create the topic again".to_owned())
+                }
+                _ => Remedy::ByHand(format!("the change can lose messages: if you accept that, {UPDATE_TOPIC}")),
             };
             self.compared(name, here.clone(), there, why, remedy)
         });

@@ -28,16 +28,15 @@ impl UserPair<'_> {
         let Some(here) = self.primary else {
             // Causeway's own user is only needed at the standby.
             let why = "only the standby has it, so the primary refuses its clients";
-            let stays = Remedy::by_hand(
-                "it stays: if applications sign with it, create it at the primary with mqadmin createUser",
-            );
+            let stays =
+                Remedy::by_hand("it stays: if applications use it, create it at the primary with mqadmin createUser");
             let found = (!self.is_own).then(|| self.difference("exists", ("false", "true"), why, stays));
             return found.into_iter().collect();
         };
         let mut found = Vec::new();
         if let Some(there) = absence(&self.standby) {
             let remedy = if here.is_super {
-                Remedy::by_hand("it may do everything: if it is to do so there as well, mqadmin createUser -t Super")
+                Remedy::by_hand("super users are not synced: create it with mqadmin createUser -t Super if needed")
             } else if self.is_unlimited_there {
                 Remedy::by_hand(
                     "users may do everything there until authorizationEnabled is true: set it, and sync settings again",
@@ -45,43 +44,44 @@ impl UserPair<'_> {
             } else {
                 AccessChange::CreateUser(here.clone()).into()
             };
-            found.push(self.difference("exists", ("true", &there), "clients that sign with it are refused", remedy));
+            found.push(self.difference("exists", ("true", &there), "the standby refuses clients of this user", remedy));
         }
         let any = |differs: fn(&BrokerUser, &BrokerUser) -> bool| {
             self.standby.iter().any(|(_, there)| there.is_some_and(|there| differs(here, there)))
         };
         let unless_super = |change: AccessChange| {
             if any(|here, there| here.is_super || there.is_super) {
-                Remedy::by_hand("only people change super users: mqadmin updateUser")
+                Remedy::by_hand("super users are not synced: use mqadmin updateUser")
             } else {
                 change.into()
             }
         };
         if any(|here, there| here.password != there.password) {
-            let why = "clients that sign with the password of the primary are refused";
+            let why = "the standby refuses clients that use the password of the primary";
             let remedy = unless_super(AccessChange::SetPassword(here.password.clone()));
             found.push(self.difference("password", ("secret", "differs"), why, remedy));
         }
         if any(|here, there| here.is_super != there.is_super) {
             let text = |is_super: bool| if is_super { "Super" } else { "Normal" };
             let values = (text(here.is_super), text(!here.is_super));
-            let remedy = Remedy::by_hand("only people make super users, and take that away: mqadmin updateUser -t");
+            let remedy = Remedy::by_hand("user types are not synced: use mqadmin updateUser -t");
             found.push(self.difference("type", values, "a super user may do everything", remedy));
         }
         if any(|here, there| here.is_enabled != there.is_enabled) {
             let (values, remedy) = if here.is_enabled {
-                let by_hand = "somebody disabled it there: if that is over, mqadmin updateUser -s enable";
+                let by_hand = "it is disabled at the standby: enable it with mqadmin updateUser -s enable";
                 (("enable", "disable"), Remedy::by_hand(by_hand))
             } else {
                 (("disable", "enable"), unless_super(AccessChange::Disable))
             };
-            found.push(self.difference("status", values, "who is disabled may do nothing", remedy));
+            found.push(self.difference("status", values, "a disabled user has no access", remedy));
         }
         found
     }
 
     fn difference(&self, name: &str, (here, there): (&str, &str), why: &str, remedy: Remedy) -> Difference {
-        let own = || Remedy::by_hand("Causeway signs with it there, and is not to be locked out: mqadmin updateUser");
+        let own =
+            || Remedy::by_hand("Causeway uses this user there, and could lock itself out: use mqadmin updateUser");
         Difference {
             setting: Setting { kind: Kind::User, of: self.name.to_owned(), name: name.to_owned() },
             at_primary: here.to_owned(),

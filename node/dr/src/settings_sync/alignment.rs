@@ -70,8 +70,8 @@ impl Compared<'_> {
             let standby = link.standby();
             set_writable(ends, before, takes_producers(&now, standby)).await.map_err(|error| {
                 let message = format!(
-                    "producers of link {} were moved while it was aligned, and topics of {standby} may be closed or \
-                     open that should not be: {error}",
+                    "link {} was switched while its settings were synced, so topics of {standby} may have the wrong \
+                     permission: {error}",
                     link.spec.name
                 );
                 RequestError::new(ErrorCode::InstanceRefused, message)
@@ -85,9 +85,10 @@ impl Compared<'_> {
             let why = match &after {
                 Ok((_, after)) => {
                     let still = after.differences.iter().find(|after| after.setting == found.setting);
-                    still.map(|still| format!("the brokers took it, and still have: {}", still.at_standby))
+                    still
+                        .map(|still| format!("the brokers accepted the change, but still report: {}", still.at_standby))
                 }
-                Err(failure) => Some(format!("it was written, and is not read back: {failure}")),
+                Err(failure) => Some(format!("the change was written, but cannot be read back: {failure}")),
             };
             if let Some(why) = why {
                 left.entry(found.setting.clone()).or_insert(why);

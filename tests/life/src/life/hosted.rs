@@ -19,7 +19,7 @@ const QUEUES: u64 = 3;
 
 /// True for warnings that no customer can end. The vendor chooses the queues.
 pub(super) fn is_standing(kind: &str, message: &str) -> bool {
-    let has_fewer = |part: &str| part.contains("/queues is ") && part.contains(" at hohhot and ");
+    let has_fewer = |part: &str| part.contains("/queues is ") && part.contains(" at hohhot, but ");
     STANDING_KINDS.contains(&kind) || message.split("; ").all(has_fewer)
 }
 

@@ -109,7 +109,7 @@ fn a_migration_finishes_only_when_nothing_remains() {
     fixture.source.set_paused(true);
     let (code, text) = run(&fixture, &format!("link delete {WAVE}"));
     fixture.source.set_paused(false);
-    assert!(code == 0 && text.contains("is removed") && text.contains("it is not known what else remains at source"));
+    assert!(code == 0 && text.contains("is removed") && text.contains("cannot check what else remains at source"));
 }
 
 /// Leaves only the link of the orders.

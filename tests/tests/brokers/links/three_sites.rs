@@ -219,7 +219,7 @@ fn three_sites_survive_the_loss_of_two_primaries() {
     world.send("qingdao", 10);
     world.expect_whole("shanghai");
     world.lose("qingdao");
-    assert!(world.run(block(GUIDE, "failover near")).contains("link far would follow"));
+    assert!(world.run(block(GUIDE, "failover near")).contains("link far would then copy"));
     world.expect_refusal("causeway link failover far --to shanghai", "hohhot answers");
     world.expect_whole("hohhot");
     world.send("hohhot", 10);

@@ -75,7 +75,7 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
     has(&run(&fixture, "link readiness dr", true), &["topics cannot be closed at cloud"]);
     has(&run(&fixture, "instance update cloud --forget orders", false), &["link dr copies orders"]);
     has(&run(&fixture, "instance update cloud --not-hosted", false), &["its streams would stop"]);
-    has(&run(&fixture, "link switchover dr --to cloud --dry-run", true), &["it waits because cloud is hosted"]);
+    has(&run(&fixture, "link switchover dr --to cloud --dry-run", true), &["to expire, because cloud is hosted"]);
     run(&fixture, "link switchover dr --to cloud --route-seconds 0", true);
     java::send(&hosted, SOURCE, &messages(300..400));
     ledger.consume(&hosted, (SOURCE, "billing"), None);

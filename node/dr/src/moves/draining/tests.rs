@@ -106,6 +106,6 @@ fn a_switchover_back_waits_for_streams_back_that_do_not_exist_yet() {
     let mut view = with_a_link();
     view.links.get_mut(&name("dr")).unwrap().both_ways_since = Some(Timestamp(1));
     let (link, target, source) = (&view.links[&name("dr")], name("hohhot"), name("qingdao"));
-    assert_eq!(parts(&view, link, &target).unwrap_err(), "topic refunds of hohhot has no stream back yet");
-    assert!(!parts(&view, link, &source).is_err_and(|why| why.contains("stream back")));
+    assert_eq!(parts(&view, link, &target).unwrap_err(), "topic refunds is not replicated back to hohhot yet");
+    assert!(!parts(&view, link, &source).is_err_and(|why| why.contains("replicated back")));
 }

@@ -76,7 +76,7 @@ pub async fn plan(context: &Context, switchover: &Move<'_>, options: &Options) -
         effects
             .push(format!("access control of {from} would keep {users} from sending there until producers come back"));
         if !others.is_empty() {
-            effects.push(format!("others could go on by the routes that they know, if they send there: {others}"));
+            effects.push(format!("these users are not fenced, and could keep sending with cached routes: {others}"));
         }
         reason.get_or_insert_with(|| "a fence refuses producers before they are handed over".to_owned());
     }
@@ -133,7 +133,7 @@ pub(crate) fn reason_to_wait(Facts { asker, link, instances, node, .. }: &Facts<
     new.retain(|topic| {
         !node.topics.left_out.contains_key(*topic) && has_producers(view.topic_at(link, topic, &link.primary))
     });
-    let new = (!new.is_empty()).then(|| format!("these topics are not followed yet: {}", named(new)));
+    let new = (!new.is_empty()).then(|| format!("these topics are not replicated yet: {}", named(new)));
     let mut resharded = Vec::from_iter(instances.proof.known().into_iter().flat_map(|proof| &proof.resharded));
     // Before the first move, only the stream tells which topic of the primary one of the standby belongs to.
     let sources = view.selected_streams_from(link, &link.primary).map(|stream| &stream.spec);
@@ -205,7 +205,7 @@ pub(crate) fn handed_over() -> String {
 }
 
 pub(crate) fn waits_because(why: &str) -> String {
-    format!("it waits because {why}")
+    format!("the switchover waits for cached routes to expire, because {why}")
 }
 
 #[cfg(test)]

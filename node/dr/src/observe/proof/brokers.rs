@@ -200,7 +200,7 @@ impl Answers<'_> {
         match groups {
             Ok(refused) if refused.is_empty() => {}
             Ok(refused) => problems.push(format!("broker {broker} refuses the consumers of {}", named(refused))),
-            Err(error) => warnings.push(format!("broker {broker} does not tell its consumer groups: {error}")),
+            Err(error) => warnings.push(format!("cannot list the consumer groups of broker {broker}: {error}")),
         }
     }
 }

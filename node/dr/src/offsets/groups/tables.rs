@@ -69,8 +69,7 @@ impl OffsetTables {
                     self.tables.insert(broker, table);
                 }
                 Err(error) => {
-                    let why =
-                        format!("broker {broker} of {instance} does not tell the offsets of consumer groups: {error}");
+                    let why = format!("cannot read consumer offsets from broker {broker} of {instance}: {error}");
                     missing.insert(broker, RequestError { code: code_of(&error), why });
                 }
             }

@@ -74,7 +74,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             match ends.is_consumed_at_source(group).await {
                 Ok(false) => {}
                 Ok(true) => at_both = Some(format!("its consumers are connected to {source} and to {target}")),
-                Err(error) => return leave(format!("who consumes with it at {source} is not known: {error}")),
+                Err(error) => return leave(format!("cannot list its consumers at {source}: {error}")),
             }
         }
         // Consumers leave a closed instance one by one, and the others still need their offsets.
@@ -82,7 +82,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             return leave(why);
         }
         if is_moved && at_both.is_none() {
-            let why = format!("its consumers moved it at {target}: that counts from now on");
+            let why = format!("its consumers committed offsets at {target}, which apply from now on");
             return Plan { is_moved: true, ..leave(why) };
         }
         let not_taken = judgement.not_taken.map(|place| {
@@ -212,7 +212,8 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             None => {
                 let (topic, link) = (&place.topic, &self.link.spec.name);
                 let why = format!(
-                    "{topic} is copied back from there; to set the first offset: causeway link resync-group {link} {group}"
+                    "{topic} is copied back from there; to set the first offset: causeway link resync-group {link} \
+                     {group}"
                 );
                 return Err(RequestError { code: ErrorCode::GroupNotSynced, why });
             }

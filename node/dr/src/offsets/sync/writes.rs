@@ -14,7 +14,7 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         match ends.is_consumed_at_target(group).await {
             Ok(false) => None,
             Ok(true) => Some(format!("its consumers are connected to {target}")),
-            Err(error) => Some(format!("who consumes with it at {target} is not known: {error}")),
+            Err(error) => Some(format!("cannot list its consumers at {target}: {error}")),
         }
     }
 
