@@ -1,7 +1,7 @@
 //! The `causeway` command: runs a node, checks a configuration, and controls a node through its HTTP API.
 //!
-//! Parts: [`args`] and [`parse`] (command line), [`http`] (client of the API), [`instance`], [`link`], [`stream`],
-//! [`partition`], [`cluster`], [`status`], [`health`] (one per noun), [`watch`] and [`wait`] (progress),
+//! Parts: [`args`], [`parse`] and [`help`] (command line), [`http`] (client of the API), [`instance`], [`link`],
+//! [`stream`], [`partition`], [`cluster`], [`status`], [`health`] (one per noun), [`watch`] and [`wait`] (progress),
 //! [`run`](mod@run) with [`notify`], [`enroll`] and [`check`] (the node itself), [`certs`] (certificates), [`apply`]
 //! with [`declaration`], `yaml` and `yaml_faults` (a cluster from a file), [`context`] (clusters by name), [`audit`]
 //! (audit trail), [`explain`] (error codes), [`table`] and [`screen`] (output), [`exit`] (exit codes). Never shows a
@@ -24,6 +24,7 @@ pub mod explain;
 pub mod failures;
 pub mod form;
 pub mod health;
+pub mod help;
 pub mod history;
 pub mod http;
 pub mod instance;
@@ -45,6 +46,7 @@ pub mod network;
 pub mod new_file;
 pub mod nodes;
 pub mod notify;
+pub mod paragraph;
 pub mod parse;
 pub mod partition;
 pub mod preview;
@@ -81,7 +83,8 @@ use std::process::ExitCode;
 use causeway_api::VersionAnswer;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::file_text::{FileText, decode, is_invisible, stray_characters};
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::FromArgMatches as _;
+use clap::error::ErrorKind;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -111,15 +114,20 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Like [`run()`], with outputs chosen by the caller.
 pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen) -> Exit {
-    let matches = language::with_help(Arguments::command()).try_get_matches_from(arguments);
+    let arguments = Vec::from_iter(arguments);
+    let matches = help::command(arguments.iter().any(|word| word == "--help")).try_get_matches_from(arguments);
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
+        Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            screen.verbatim_remark(help::formatted(&error.render(), screen.width));
+            return Exit::Usage;
+        }
         Err(error) if error.use_stderr() => {
             screen.remark(parse::explained(&error).trim_end());
             return Exit::Usage;
         }
-        Err(help) => {
-            screen.verbatim(help.render().to_string().trim_end());
+        Err(asked) => {
+            screen.verbatim(help::formatted(&asked.render(), screen.width));
             return Exit::Done;
         }
     };
@@ -127,6 +135,9 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
     let mut shared = shared.with_earlier_variable();
     if shared.output == Format::Yaml {
         (screen.yaml, shared.output) = (true, Format::Json);
+    }
+    if shared.output == Format::Wide {
+        screen.text_width = usize::MAX;
     }
     if shared.output == Format::Json {
         language::choose(causeway_texts::Language::English);
@@ -161,7 +172,7 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
         Command::Context(command) => context::execute(command, &shared, &mut screen),
         Command::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Arguments::command(), "causeway", &mut script);
+            clap_complete::generate(shell, &mut help::command(false), "causeway", &mut script);
             screen.raw(&String::from_utf8_lossy(&script));
             Exit::Done
         }

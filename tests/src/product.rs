@@ -10,6 +10,9 @@ use serde_json::Value;
 
 use crate::process::Process;
 
+/// The variable that keeps each sentence of a table on one line, so that tests can look for it.
+pub const UNWRAPPED: (&str, &str) = ("COLUMNS", "100000");
+
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The folder `target/PROFILE` of the running program. Tests are in `build` below it.
@@ -92,6 +95,7 @@ impl Product {
     /// The binary with this node's environment and folder, for other commands.
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.binary.clone().unwrap_or_else(binary));
+        command.env(UNWRAPPED.0, UNWRAPPED.1);
         command.current_dir(&self.folder).envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
     }

@@ -62,6 +62,11 @@ impl Kind {
         }
     }
 
+    /// The kind in a sentence.
+    fn prose(self) -> String {
+        if let Self::OfBus(noun) = self { noun.prose() } else { self.word().to_owned() }
+    }
+
     fn path(self, name: &str) -> String {
         match self {
             Self::AllowList => "/v1/allow-list".to_owned(),
@@ -144,7 +149,7 @@ impl Step {
 
     /// Adds the kind and name of the object to a failure.
     fn named(&self, mut failure: Failure) -> Failure {
-        let whole = format!("{} {}", self.kind.word(), self.name);
+        let whole = format!("{} {}", self.kind.prose(), self.name);
         for fault in &mut failure.faults {
             fault.field = Some(fault.field.as_ref().map_or_else(|| whole.clone(), |field| format!("{whole}: {field}")));
         }
@@ -193,7 +198,7 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
         }
         step.ask(session, false)?;
         if session.format != Format::Json {
-            session.screen.line(format!("{} {} {}d", step.kind.word(), step.name, step.verb()));
+            session.screen.line(format!("{} {} {}d", step.kind.prose(), step.name, step.verb()));
         }
     }
     if session.format == Format::Json {
@@ -216,7 +221,7 @@ pub fn apply(session: &mut Session, arguments: &ApplyArguments) -> Result<Exit, 
 pub fn diff(session: &mut Session, file: &ComparedFile) -> Result<Exit, Failure> {
     let mut plan = plan(session, file)?;
     for Step { kind, name, .. } in plan.steps.extract_if(.., |step| step.changes.is_empty() && !step.deleted) {
-        let kind = kind.word();
+        let kind = kind.prose();
         session.screen.remark(format!("the credentials of {kind} {name} are not compared: write secret:NAME"));
     }
     show(session, &plan, false);
@@ -416,7 +421,7 @@ fn show(session: &mut Session, Plan { steps, not_in_file }: &Plan, applied: bool
         } else {
             listed(&step.changes)
         };
-        table.row(vec![step.verb().into(), own(format!("{} {}", step.kind.word(), step.name)).into(), changes.into()]);
+        table.row(vec![step.verb().into(), own(format!("{} {}", step.kind.prose(), step.name)).into(), changes.into()]);
         for id in &step.deleted_targets {
             table.note(format!("deletes target {id}, with the events that it has not delivered"), Tone::Bad);
         }
@@ -433,7 +438,7 @@ pub fn confirmed(session: &mut Session, yes: bool, question: &str) -> Result<boo
         return Ok(true);
     }
     if !stdin().is_terminal() {
-        return Err(Failure::usage("nobody can be asked here; say it with --yes"));
+        return Err(Failure::usage("cannot ask for confirmation without a terminal; pass --yes"));
     }
     session.screen.remark(format!("{question} [y/N]"));
     let mut answer = String::new();

@@ -38,8 +38,8 @@ use crate::cli::parse::StartArgument;
 #[command(
     name = "causeway",
     version,
-    about = "Copies Apache RocketMQ topics between regions, exactly.",
-    after_help = "Exit codes: 0 done, 1 failed, 2 usage, 3 not found, 4 refused, 5 conflict, 6 unavailable, 7 timed out, \
+    about = "Replicates Apache RocketMQ between regions, for disaster recovery, migration and integration.",
+    after_help = "Exit codes: 0 done, 1 failed, 2 usage, 3 not found, 4 refused, 5 conflict, 6 unavailable, 7 timeout, \
                   130 interrupted.",
     disable_help_subcommand = true
 )]
@@ -53,7 +53,7 @@ pub struct Arguments {
 }
 
 /// Heading for the options in [`Shared`].
-const NODE: &str = "Node and answer";
+const NODE: &str = "Connection and output";
 
 /// Default address of a node.
 pub(super) const ADDRESS: &str = "http://127.0.0.1:7500";
@@ -61,25 +61,25 @@ pub(super) const ADDRESS: &str = "http://127.0.0.1:7500";
 /// Options of every command that asks a node.
 #[derive(Debug, Clone, Args)]
 pub struct Shared {
-    /// Address of the node's API; http://127.0.0.1:7500 when nothing is said
-    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_ADDRESS", value_name = "URL")]
+    /// Address of a node's API (default: http://127.0.0.1:7500)
+    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_ADDRESS", hide_env_values = true, value_name = "URL")]
     pub address: Option<String>,
-    /// A cluster that was kept with: causeway context set
-    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CONTEXT", value_name = "NAME")]
+    /// Use a context saved with causeway context set
+    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CONTEXT", hide_env_values = true, value_name = "NAME")]
     pub context: Option<String>,
-    /// PEM file of the authority that signed the node's certificate, for an https address
-    #[arg(long, alias = "authority-file", global = true, help_heading = NODE, env = "CAUSEWAY_CA_FILE", value_name = "FILE")]
+    /// CA certificate (PEM) that verifies an https address
+    #[arg(long, alias = "authority-file", global = true, help_heading = NODE, env = "CAUSEWAY_CA_FILE", hide_env_values = true, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// PEM file of your own certificate, shown to an https address in place of a token
-    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CERTIFICATE_FILE", value_name = "FILE")]
+    /// Client certificate (PEM) to use instead of a token
+    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CERTIFICATE_FILE", hide_env_values = true, value_name = "FILE")]
     pub certificate_file: Option<PathBuf>,
-    /// PEM file of its key
-    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_KEY_FILE", value_name = "FILE")]
+    /// Private key (PEM) of the client certificate
+    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_KEY_FILE", hide_env_values = true, value_name = "FILE")]
     pub key_file: Option<PathBuf>,
-    /// File that holds the API token; CAUSEWAY_TOKEN is used without it
+    /// File with the API token (default: $CAUSEWAY_TOKEN)
     #[arg(long, global = true, help_heading = NODE, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// Output format: table, wide (every column), json or yaml (base units)
+    /// table, wide (all columns), json or yaml
     #[arg(short, long, global = true, help_heading = NODE, value_enum, default_value_t = Format::Table, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Format,
 }
@@ -100,121 +100,129 @@ pub enum Format {
 /// Next step.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a node until it is stopped
+    /// Run a node in the foreground
     Run {
-        /// Configuration file; see: causeway config example
+        /// Configuration file; causeway config example prints one
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Check a configuration file, this machine and the instances, without changing anything
+    /// Check a configuration file, this machine and the instances
+    ///
+    /// Changes nothing.
     CheckConfig {
         /// Configuration file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// Only read the file; connect to nothing
+        /// Check only the file, without connecting to anything
         #[arg(long)]
         offline: bool,
     },
-    /// Configuration files
+    /// Print an example configuration
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// RocketMQ clusters and how to reach them
+    /// Register RocketMQ clusters (instances) and test the access to them
     #[command(subcommand)]
     Instance(InstanceCommand),
-    /// Networks: how nodes reach instances that are not open to them
+    /// Reach private instances through proxies and address maps
     #[command(subcommand)]
     Network(network::NetworkCommand),
-    /// Links: replicate the topics of one instance to another, its standby
+    /// Replicate an instance to a standby, switch over and fail over
     #[command(subcommand)]
     Link(link::LinkCommand),
-    /// Sites: links that are switched together, in stages
+    /// Switch over or fail over several links together, in stages
     #[command(subcommand)]
     Site(site::SiteCommand),
-    /// Migrations: the checks before and after leaving an instance
+    /// Assess a migration, and check that the old instance can be shut down
     #[command(subcommand)]
     Migration(migration::MigrationCommand),
-    /// Streams: one source topic to one target topic
+    /// Copy one RocketMQ topic to another, with filters and a transform
     #[command(subcommand)]
     Stream(StreamCommand),
-    /// Partitions: one source queue of a stream each
+    /// Show the replication progress of each queue of a stream
     #[command(subcommand)]
     Partition(PartitionCommand),
-    /// Event streams: one source to one target of any type, such as a topic to Kafka, HTTP or a database
+    /// Deliver one source to Kafka, HTTP, a database or another target
     #[command(subcommand)]
     EventStream(event_stream::EventStreamCommand),
-    /// Event buses: bring events to other systems
+    /// Route events from many sources to many targets
     #[command(subcommand)]
     Bus(bus::BusCommand),
-    /// Sources: what puts events on a bus
+    /// Publish to a bus from a topic, a webhook or a schedule
     #[command(subcommand)]
     Source(bus::SourceCommand),
-    /// Rules: which events of a bus go to its targets, and which messages a stream copies
+    /// Select the events of a bus, and test filters and transforms
     #[command(subcommand)]
     Rule(rule::RuleCommand),
-    /// Targets: where a rule delivers its events
+    /// Deliver the events of a rule to another system
     #[command(subcommand)]
     Target(target::TargetCommand),
-    /// Dead letters: events that a target has given up
+    /// Inspect and resend events that a target failed to deliver
     #[command(subcommand)]
     DeadLetter(target::DeadLetterCommand),
-    /// Connections: addresses and credentials that targets share
+    /// Share addresses and credentials between targets and sources
     #[command(subcommand)]
     Connection(target::ConnectionCommand),
-    /// API destinations: HTTP addresses that targets share
+    /// Share HTTP endpoints between targets
     #[command(subcommand)]
     Destination(target::DestinationCommand),
-    /// Secrets that targets and connections name
+    /// Store passwords and tokens for targets and connections
     #[command(subcommand)]
     Secret(target::SecretCommand),
-    /// The nodes of a cluster: who founds it, who joins, who leads, who goes
+    /// Add, drain, back up and upgrade Causeway's nodes
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Manage users and their roles
+    /// Manage users, roles and credentials
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Show who changed what
+    /// List, export and verify the audit trail
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Make the cluster as a file says: show what differs, ask, do it
+    /// Create and update objects from a YAML file
+    ///
+    /// Shows the changes and asks before it applies them.
     Apply(apply::ApplyArguments),
-    /// Show what apply would change; exit code 1 where something differs
+    /// Show the changes that apply would make
+    ///
+    /// Exits with 1 if the cluster differs from the file.
     Diff(apply::ComparedFile),
-    /// Remove what a file names
+    /// Delete the objects that a YAML file lists
     Delete(apply::DeleteArguments),
-    /// Write what the cluster has as a file for apply
+    /// Print all objects as a YAML file for apply
     Export,
-    /// Clusters by a name of yours
+    /// Save the address and credentials of a Causeway cluster under a name
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Write the completions of a shell
+    /// Print a shell completion script
     Completions {
-        /// Which shell
+        /// Shell to print the script for
         shell: clap_complete::Shell,
     },
-    /// Show the state of every stream
+    /// Show the worst problem, the next step and the state of every stream
     Status {
-        /// Draw anew each second until Ctrl-C
+        /// Refresh every second until Ctrl-C
         #[arg(long)]
         watch: bool,
     },
-    /// Check that the node answers, for health checks: exit code 0, or 6 when it does not; needs no token
+    /// Check that a node responds, for liveness probes
+    ///
+    /// Needs no token. Exits with 6 if the node does not respond.
     Health,
     /// Explain an error code and what to do
     Explain {
-        /// The code, as CWY-0301 or 301; without it all codes are listed
+        /// Error code, such as CWY-0301 or 301 (default: list all codes)
         code: Option<String>,
     },
-    /// The administrator's token
+    /// Reset the administrator's token
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Certificates for the connections between nodes, from an authority of your own
+    /// Issue and renew TLS certificates with your own CA
     #[command(subcommand)]
     Certs(certs::CertsCommand),
-    /// Versions of this program and of the node
+    /// Show the versions of this program and of the node
     Version,
     /// Inspect the data directory of a stopped node
     Inspect {
-        /// The data directory
+        /// Data directory of the node
         directory: PathBuf,
     },
 }
@@ -222,7 +230,9 @@ pub enum Command {
 /// The administrator's token.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Draw a new one for a node that is stopped; the old one is worth nothing afterwards
+    /// Generate a new administrator's token for a stopped node
+    ///
+    /// The old token stops working when the node starts again.
     Reset {
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
@@ -233,7 +243,7 @@ pub enum TokenCommand {
 /// Configuration files.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Print the whole file, every key with its meaning, unit and default
+    /// Print a configuration file that explains every key and its default
     Example,
 }
 
@@ -242,7 +252,7 @@ pub enum ConfigCommand {
 // A command called `change` already has a group of this name.
 #[group(skip)]
 pub struct Change {
-    /// Check everything and say what would be done, but do nothing
+    /// Validate and show the effects, but change nothing
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -250,10 +260,10 @@ pub struct Change {
 /// Options for waiting.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Wait {
-    /// Wait until it has taken effect
+    /// Wait until the change has taken effect
     #[arg(long, conflicts_with = "dry_run")]
     pub wait: bool,
-    /// Give up waiting after so many seconds (exit code 7); no limit without it
+    /// Timeout for --wait; exits with 7 (default: none)
     #[arg(long, value_name = "SECONDS", requires = "wait")]
     pub timeout_seconds: Option<u64>,
 }
@@ -261,12 +271,14 @@ pub struct Wait {
 /// A decision.
 #[derive(Debug, Args)]
 pub struct ResolveArguments {
-    /// The stream
+    /// Name of the stream
     pub name: String,
     /// Subject of the decision.
     #[command(flatten)]
     pub which: Which,
-    /// Only if it still is the fault that was raised then, in milliseconds since 1970; partition list shows it
+    /// Act only on the fault raised at this time (Unix milliseconds)
+    ///
+    /// causeway partition list shows the time.
     #[arg(long, value_name = "MS", requires = "partition")]
     pub fault_since: Option<i64>,
     /// The decision.
@@ -281,10 +293,12 @@ pub struct ResolveArguments {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct Which {
-    /// The source queue as BROKER/QUEUE, with .LANE behind it where the stream scatters
+    /// Source queue to resolve
+    ///
+    /// Append .LANE if the stream spreads the queue over several target queues.
     #[arg(long, value_parser = parse::partition, value_name = "BROKER/QUEUE")]
     pub partition: Option<QueuePart>,
-    /// Every fault of the stream, seen or not
+    /// Resolve all faults of the stream, including ones you have not seen
     #[arg(long)]
     pub all: bool,
 }
@@ -293,13 +307,15 @@ pub struct Which {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct Decision {
-    /// Try again where it stopped; right after the cause was repaired
+    /// Retry at the same offset, after you have fixed the cause
     #[arg(long)]
     pub retry: bool,
-    /// Leave the range or record out and go on behind it
+    /// Skip the failing message or range, and continue after it
     #[arg(long)]
     pub skip: bool,
-    /// Copy again from a position, whatever was copied before: earliest, latest, a time, timestamp:MS or offset:N
+    /// Restart at earliest, latest, a time, timestamp:MS or offset:N
+    ///
+    /// Earlier copies are ignored, so messages can be duplicated.
     #[arg(long, value_parser = parse::start_argument, value_name = "POSITION")]
     pub restart: Option<StartArgument>,
 }
@@ -309,7 +325,7 @@ pub struct Decision {
 pub enum PartitionCommand {
     /// List the queues of a stream, with their replicated offsets
     List {
-        /// The stream
+        /// Name of the stream
         stream: String,
     },
 }

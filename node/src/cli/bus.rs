@@ -19,6 +19,7 @@ use crate::cli::args::bus::{BusArguments, BusCommand, ObjectCommand};
 use crate::cli::args::{Change, Format};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
+use crate::cli::language::own;
 use crate::cli::stream_text::{done, effects, query};
 
 /// Kind of an object.
@@ -52,6 +53,12 @@ impl Noun {
         }
     }
 
+    /// The noun in a sentence.
+    #[must_use]
+    pub fn prose(self) -> String {
+        if self == Self::EventStream { own("event stream") } else { self.word().to_owned() }
+    }
+
     #[must_use]
     pub fn collection(self) -> String {
         format!("/v1/{}{}", self.word(), if self == Self::Bus { "es" } else { "s" })
@@ -78,9 +85,22 @@ impl Noun {
         self,
         session: &mut Session,
         name: &str,
+        object: (Value, Option<u64>),
+        change: Change,
+        next: &str,
+    ) -> Result<Exit, Failure> {
+        self.put_and_say(session, name, object, change, next, None)
+    }
+
+    /// Like [`Self::put`], with a result in place of "is changed".
+    fn put_and_say(
+        self,
+        session: &mut Session,
+        name: &str,
         (body, version): (Value, Option<u64>),
         change: Change,
         next: &str,
+        result: Option<String>,
     ) -> Result<Exit, Failure> {
         let answer = match version {
             Some(version) => {
@@ -92,11 +112,11 @@ impl Noun {
             return effects(session, &answer);
         }
         let after: ObjectView<Value> = session.api.read(&answer)?;
-        let mut said = match version {
-            None => format!("{} {name} is created", self.word()),
-            Some(before) if before == after.version => format!("{} {name} is like that already", self.word()),
-            Some(_) => format!("{} {name} is changed", self.word()),
-        };
+        let mut said = result.unwrap_or_else(|| match version {
+            None => format!("{} {name} is created", self.prose()),
+            Some(before) if before == after.version => format!("{} {name} is like that already", self.prose()),
+            Some(_) => format!("{} {name} is changed", self.prose()),
+        });
         said.extend(after.webhook_path.map(|path| format!("\n  address  {}{path}", session.api.address())));
         said.extend(after.warnings.iter().map(|warning| format!("\n  warning: {warning}")));
         said.extend((!next.is_empty()).then(|| format!("\n  {next}")));

@@ -90,7 +90,7 @@ impl Faults {
     /// Returns the value if there are no faults.
     fn or<T>(self, read: Option<T>) -> Result<T, Failure> {
         let Some(first) = self.0.first().and_then(|fault| known(&fault.code)) else {
-            return read.ok_or_else(|| Failure::new(ErrorCode::Internal, "something was not read and nobody said why"));
+            return read.ok_or_else(|| Failure::new(ErrorCode::Internal, "a read failed for an unknown reason"));
         };
         let invalid = ErrorCode::InvalidRequest.to_string();
         let exit = if self.0.iter().any(|fault| fault.code == invalid) { Exit::Usage } else { Exit::of(first) };

@@ -8,14 +8,12 @@ use serde_json::json;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::language::current;
+use crate::cli::paragraph::{self, fill, hanging};
 use crate::cli::screen::Screen;
-use crate::cli::table::{Column, Table, wrap};
-
-/// Maximum width of a readable paragraph, in characters.
-const MAXIMUM_WIDTH: usize = 100;
+use crate::cli::table::{Column, Table};
 
 /// Indentation of paragraphs.
-const INDENT: usize = 2;
+const INDENT: &str = "  ";
 
 /// Shows one page, or all codes with their titles.
 pub fn explain(code: Option<&str>, format: Format, screen: &mut Screen) -> Exit {
@@ -57,16 +55,39 @@ fn code_of(text: &str) -> Option<ErrorCode> {
 
 /// Formats a page for a terminal: headings without marks, and wrapped paragraphs.
 fn paragraphs(page: &str, screen: &mut Screen) {
-    let width = screen.width.min(MAXIMUM_WIDTH);
-    for line in page.lines().map(without_links) {
-        if line.starts_with('#') {
-            screen.verbatim(line.trim_start_matches(['#', ' ']));
-            continue;
-        }
-        for part in wrap(&line, width.saturating_sub(INDENT)) {
-            screen.verbatim(format!("{:INDENT$}{part}", "").trim_end());
+    let width = screen.width.min(paragraph::WIDTH);
+    for block in blocks(page).iter().map(|block| without_links(block)) {
+        let lines = if block.starts_with('#') {
+            fill(block.trim_start_matches(['#', ' ']), width)
+        } else {
+            hanging(&[INDENT, &block].concat(), INDENT.len().saturating_add(marker(&block)), width)
+        };
+        lines.iter().for_each(|line| screen.verbatim(line.trim_end()));
+    }
+}
+
+/// Joins the lines of each paragraph and each item of a list.
+fn blocks(page: &str) -> Vec<String> {
+    let mut blocks = Vec::<String>::new();
+    for line in page.lines().map(str::trim) {
+        let continues = !line.is_empty() && !line.starts_with('#') && marker(line) == 0;
+        match blocks.last_mut().filter(|block| continues && !block.is_empty() && !block.starts_with('#')) {
+            Some(block) => {
+                let has_blank =
+                    block.ends_with(|last: char| last.is_ascii()) || line.starts_with(|first: char| first.is_ascii());
+                block.extend([if has_blank { " " } else { "" }, line]);
+            }
+            None => blocks.push(line.to_owned()),
         }
     }
+    blocks
+}
+
+/// Length of the `- ` or `1. ` before an item of a list; 0 for other lines.
+fn marker(line: &str) -> usize {
+    let is_number = |word: &str| word.strip_suffix('.').is_some_and(|digits| digits.parse::<u8>().is_ok());
+    let first = line.split_once(' ').map(|(first, _)| first);
+    first.filter(|first| *first == "-" || is_number(first)).map_or(0, |first| first.len().saturating_add(1))
 }
 
 /// Replaces each link with its text.
@@ -108,14 +129,32 @@ mod tests {
         for code in ErrorCode::ALL {
             let (exit, out, _) = explained(&[&code.to_string()], 60);
             assert_eq!(exit, Exit::Done);
-            assert!(out.starts_with(&format!("{code}: {}", title(*code, current()))), "{out}");
+            assert!(out.starts_with(&format!("{code}: ")), "{out}");
             assert!(out.contains("\nWhat to do\n"), "{out}");
-            assert_eq!(out.lines().skip(1).find(|line| line.chars().count() > 60), None);
+            assert_eq!(out.lines().find(|line| line.chars().count() > 60), None);
             let words = |text: &str| text.split_whitespace().map(|word| word.replace('#', "")).collect::<String>();
             let page: String = page(*code, current()).lines().map(|line| without_links(line) + "\n").collect();
             assert_eq!(words(&out), words(&page), "nothing is lost");
             assert!(!out.contains("]("), "{out}");
         }
+    }
+
+    #[test]
+    fn an_item_is_one_paragraph_that_hangs_below_its_text_and_keeps_commands_whole() {
+        let page = "## What to do\n\n- Another broker answers here: correct the name servers of\n  the instance.\n\
+                    1. Allow it: `causeway network update NAME`.\n- 复制会等待，\n  之后继续。\n";
+        let (mut screen, out, _) = captured(44);
+        paragraphs(page, &mut screen);
+        let lines = [
+            "What to do",
+            "",
+            "  - Another broker answers here: correct the",
+            "    name servers of the instance.",
+            "  1. Allow it:",
+            "     `causeway network update NAME`.",
+            "  - 复制会等待，之后继续。",
+        ];
+        assert_eq!(Vec::from_iter(out.text().lines()), lines);
     }
 
     #[test]

@@ -42,9 +42,7 @@ pub fn show(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     if has_more {
         session.screen.line("there are more dead letters behind these");
     }
-    session
-        .screen
-        .line(format!("try them again, when the rules or the target are mended: causeway stream replay {name}"));
+    session.screen.line(format!("after fixing the rules or the target, retry them: causeway stream replay {name}"));
     Ok(Exit::Done)
 }
 

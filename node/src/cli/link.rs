@@ -161,7 +161,7 @@ fn create(session: &mut Session, arguments: CreateLinkArguments) -> Result<Exit,
         let plan: LinkPlan = session.api.read(&answer)?;
         return planned(session, &plan);
     }
-    session.screen.line(format!("link {name} is created; it follows topics within seconds"));
+    session.screen.line(format!("link {name} is created; it starts replicating within seconds"));
     session.screen.line(format!("  see it: causeway link show {name}"));
     Ok(Exit::Done)
 }
@@ -260,7 +260,7 @@ fn planned(session: &mut Session, plan: &LinkPlan) -> Result<Exit, Failure> {
         table.row(vec![topic.into(), planned.source.to_string().into(), target.into()]);
     }
     if table.is_empty() {
-        session.screen.line("no topic would be followed now; later ones would be when they appear");
+        session.screen.line("no topic matches now; matching topics would be replicated when they appear");
     } else {
         session.screen.table(&table);
     }
@@ -297,9 +297,9 @@ fn set(session: &mut Session, name: &str, verb: &str, dry_run: bool) -> Result<E
     }
     let sentence = match verb {
         "pause" => {
-            format!("link {name} is paused; everything is kept, and it goes on with: causeway link resume {name}")
+            format!("link {name} is paused and keeps its offsets; continue with: causeway link resume {name}")
         }
-        _ => format!("link {name} goes on where it stopped"),
+        _ => format!("link {name} is resumed"),
     };
     done(session, &answer, sentence)
 }

@@ -11,7 +11,7 @@ use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::WORK_TIMEOUT;
-use crate::cli::language::own;
+use crate::cli::language::{current, own};
 use crate::cli::link::path;
 use crate::cli::stream_text::word;
 use crate::cli::table::{Cell, Column, Table, Tone};
@@ -57,14 +57,14 @@ pub fn show(session: &mut Session, name: &str, users: &Users) -> Result<Exit, Fa
     let Drift { primary, standby, differences, has_more } = session.api.read(&answer)?;
     if differences.is_empty() {
         let compared = if with_users { "topics, consumer groups and users" } else { "topics and consumer groups" };
-        session.screen.line(format!("{compared} have at {standby} what they need from {primary}"));
+        session.screen.line(format!("{compared} at {standby} have the settings of {primary}"));
         return Ok(Exit::Done);
     }
     let mut table = table("SINCE");
     let can_align = differences.iter().any(|difference| difference.is_alignable);
     for difference in differences {
-        let since = time(difference.since).into();
-        table.row(row(difference, since));
+        table.row(row(&difference, time(difference.since).into()));
+        table.note(why(&difference), Tone::Plain);
     }
     session.screen.table(&table);
     say_if_more(session, has_more);
@@ -96,8 +96,15 @@ pub fn sync_settings(session: &mut Session, name: &str, users: &Users, dry_run: 
     }
     let mut table = table("RESULT");
     for AlignedDifference { difference, result } in differences {
-        let tone = if result == AlignResult::Left { Tone::Bad } else { Tone::Good };
-        table.row(row(difference, Cell::toned(word(&result), tone)));
+        let (word, tone, note) = match result {
+            AlignResult::Aligned => ("synced", Tone::Good, None),
+            AlignResult::WouldAlign => {
+                ("would sync", Tone::Good, Some(format!("until it is synced: {}", why(&difference))))
+            }
+            AlignResult::Left => ("not synced", Tone::Bad, Some(why(&difference))),
+        };
+        table.row(row(&difference, Cell::data(current().heading(word), tone)));
+        note.into_iter().for_each(|note| table.note(note, Tone::Plain));
     }
     session.screen.table(&table);
     say_if_more(session, has_more);
@@ -116,28 +123,30 @@ fn table(fourth: &'static str) -> Table {
     Table::new(vec![
         Column::left("OF"),
         Column::left("SETTING"),
-        Column::left("AT PRIMARY"),
-        Column::left("AT STANDBY"),
+        Column::left("AT PRIMARY").wrapped(),
+        Column::left("AT STANDBY").wrapped(),
         Column::left(fourth).spare(u8::from(fourth == "SINCE")),
-        Column::left("WHY").wrapped(),
     ])
 }
 
-fn row(difference: DifferenceView, fourth: Cell) -> Vec<Cell> {
-    let DifferenceView { kind, name, setting, at_primary, at_standby, why, by_hand, .. } = difference;
-    let by_hand = by_hand.map(|what| format!("; by hand: {what}")).unwrap_or_default();
-    vec![
-        own(format!("{} {name}", word(&kind))).into(),
-        own(setting).into(),
-        own(at_primary).into(),
-        own(at_standby).into(),
-        fourth,
-        own(format!("{why}{by_hand}")).into(),
-    ]
+fn row(difference: &DifferenceView, last: Cell) -> Vec<Cell> {
+    let DifferenceView { kind, name, setting, at_primary, at_standby, .. } = difference;
+    let value = |value: &str| match (setting.as_str(), value) {
+        ("exists", "true") => current().heading("yes").into(),
+        ("exists", "false") => current().heading("no").into(),
+        _ => own(value).into(),
+    };
+    vec![own(format!("{} {name}", word(kind))).into(), own(setting).into(), value(at_primary), value(at_standby), last]
+}
+
+/// The harm of a difference, and what to do if it cannot be synced.
+fn why(DifferenceView { why, by_hand, .. }: &DifferenceView) -> String {
+    let by_hand = by_hand.as_ref().map(|what| format!("; by hand: {what}")).unwrap_or_default();
+    format!("{why}{by_hand}")
 }
 
 fn say_if_more(session: &mut Session, has_more: bool) {
     if has_more {
-        session.screen.line("there are more, which show once these are mended");
+        session.screen.line("more differences are shown once these are fixed");
     }
 }

@@ -9,6 +9,7 @@ use causeway_core::format::{UNKNOWN, approximate, or_unknown, seconds, time};
 use causeway_core::ids::Timestamp;
 use causeway_core::link::moves::Presence;
 use causeway_core::operation::OperationKind;
+use causeway_dr::judge::Kind;
 
 use crate::cli::Session;
 use crate::cli::args::Format;
@@ -97,7 +98,7 @@ fn show(screen: &mut Screen, record: &MoveRecordView, is_latest: bool) {
         let [behind, skipped, repeated] = [*not_copied_messages, *skipped_messages, *repeated_messages].map(or_unknown);
         field("plan", format!("messages not copied yet: {behind}, skipped: {skipped}, repeated: {repeated}"));
         if !findings.is_empty() {
-            field("findings", findings.join(", "));
+            field("findings", Vec::from_iter(findings.iter().map(|name| finding(name))).join("\n"));
         }
     }
     let Some(roll_call) = roll_call else {
@@ -109,6 +110,11 @@ fn show(screen: &mut Screen, record: &MoveRecordView, is_latest: bool) {
     field("topics", totals(roll_call.topics));
     field("groups", totals(roll_call.groups));
     show_entries(screen, roll_call, is_latest);
+}
+
+/// A kind of finding in words. One of a later release keeps its name.
+fn finding(name: &str) -> &str {
+    Kind::ALL.iter().find(|kind| kind.name() == name).map_or(name, |kind| kind.meaning())
 }
 
 fn shown(state: Presence) -> String {

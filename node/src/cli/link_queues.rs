@@ -83,7 +83,7 @@ pub fn execute(session: &mut Session, arguments: &RetireLinkQueuesArguments) -> 
             let lines = table(&plan.done).lines(session.screen.width, false);
             lines.iter().for_each(|line| session.screen.remark(line));
         }
-        if !confirmed(session, *yes, &format!("retire {} of {name} all the same?", count(&plan.done)))? {
+        if !confirmed(session, *yes, &format!("retire {} of {name} anyway?", count(&plan.done)))? {
             return Ok(Exit::Failed);
         }
     }

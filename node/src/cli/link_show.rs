@@ -91,10 +91,13 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
         rows.insert(2, ("producers", format!("at {}", link.primary)));
     }
     if link.both_ways_since.is_some() {
-        rows.insert(3, ("back", format!("what is produced at {} is copied to {} as well", link.target, link.source)));
+        rows.insert(3, ("back", format!("messages sent to {} are also copied to {}", link.target, link.source)));
     }
     if let Some([source, target]) = &link.declared {
-        rows.push(("follows", format!("it was created from {source} to {target}, and has followed the primary")));
+        rows.push((
+            "direction",
+            format!("it was created from {source} to {target}, and now copies from the new primary"),
+        ));
     }
     if streams.len() > 1 {
         rows.push(("streams", by_state(streams)));
@@ -103,7 +106,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     if link.undecided {
         let other = if link.primary == link.source { &link.target } else { &link.source };
         let decide = format!("causeway link stranded {}", link.name);
-        rows.push(("undecided", format!("messages that only {other} has since a failover; action needed: {decide}")));
+        rows.push(("stranded", format!("a failover left messages stranded on {other}; action needed: {decide}")));
     }
     rows.extend(link.operation.as_ref().map(|operation| ("operation", link_operation::line(operation))));
     if let Some(operation) = &link.operation {
@@ -147,7 +150,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     }
     if let Some(rule) = link.failover_rule.and_then(|rule| rule.into_rule()) {
         let (after, loss) = (seconds(rule.after_seconds.into()), seconds(rule.maximum_loss_seconds.into()));
-        rows.push(("failover", format!("by itself after {after}, if at most {loss} are lost")));
+        rows.push(("failover", format!("automatic after {after}, if the lag is at most {loss}")));
     }
     rows.extend(link_limit::rows(link));
     let synced = match link.sync_settings.unwrap_or_default() {

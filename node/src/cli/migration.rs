@@ -94,7 +94,7 @@ fn finish(session: &mut Session, arguments: FinishArguments) -> Result<Exit, Fai
     }
     if let Some(path) = &file {
         write(path, &format!("{answer:#}\n"))?;
-        session.screen.remark(format!("the account is in {}", path.display()));
+        session.screen.remark(format!("the report is saved in {}", path.display()));
     }
     Ok(Exit::Done)
 }

@@ -44,7 +44,7 @@ pub fn execute(session: &mut Session, command: NetworkCommand) -> Result<Exit, F
             }
             let name = &body.name;
             let next = format!("  an instance takes it with: causeway instance update INSTANCE --network {name}");
-            done(session, &answer, format!("network {name} is there\n{next}"))
+            done(session, &answer, format!("network {name} is added\n{next}"))
         }
         NetworkCommand::Update { name, settings, removals, change } => {
             if settings == NetworkArguments::default() && removals == NetworkRemovals::default() {
@@ -60,7 +60,7 @@ pub fn execute(session: &mut Session, command: NetworkCommand) -> Result<Exit, F
             }
             let after: NetworkView = session.api.read(&answer)?;
             let is = if after.version == version { "is like that already" } else { "is changed" };
-            let open = if was_limited && after.allow.is_empty() { "; everything may be connected to now" } else { "" };
+            let open = if was_limited && after.allow.is_empty() { "; all addresses are allowed now" } else { "" };
             done(session, &answer, format!("network {name} {is}{open}"))
         }
         NetworkCommand::List => list(session),

@@ -214,7 +214,7 @@ pub fn removal(removed: Option<&str>) -> Vec<String> {
 pub fn unfinished(upgrade: &Upgrade) -> String {
     let old: Vec<&str> = upgrade.waiting_for.iter().map(|name| name.as_str()).collect();
     let line = match old.as_slice() {
-        [] => "upgrade not finished, new features are off; to end the way back: causeway cluster finish-upgrade"
+        [] => "upgrade not finished, new features are off; enable them, with no downgrade afterwards: causeway cluster finish-upgrade"
             .to_owned(),
         old => format!("upgrade not finished, new features are off; still to be upgraded: {}", old.join(", ")),
     };

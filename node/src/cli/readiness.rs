@@ -41,28 +41,20 @@ pub fn execute(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     let opens = rto_seconds.map(|rto| format!("{} from the failover until producers can send", seconds(rto)));
     session.screen.line(format!("  RTO  {}", opens.as_deref().unwrap_or(UNKNOWN)));
     session.screen.line("");
-    let mut table = Table::new(vec![
-        Column::left("CHECK"),
-        Column::left("RESULT"),
-        Column::left("WHY").wrapped(),
-        Column::left("WHAT TO DO").wrapped(),
-    ]);
+    let mut table = Table::new(vec![Column::left("CHECK"), Column::left("RESULT"), Column::left("WHY").wrapped()]);
     for check in checks {
         let (word, tone) = shown(check.verdict);
-        let advice = check.advice.unwrap_or_default();
-        table.row(vec![
-            own(check.subject).into(),
-            Cell::toned(word, tone),
-            own(check.message).into(),
-            own(advice).into(),
-        ]);
+        table.row(vec![own(check.subject).into(), Cell::toned(word, tone), own(check.message).into()]);
+        if let Some(advice) = check.advice {
+            table.note(format!("-> {advice}"), Tone::Plain);
+        }
     }
     session.screen.table(&table);
     if !prevented.is_empty() {
         let subjects = Vec::from_iter(prevented.into_iter().map(|check| own(check.subject))).join(", ");
-        session.screen.line(format!("not checked for the causes above: {subjects}"));
+        session.screen.paragraph(format!("not checked for the causes above: {subjects}"));
     }
-    uncovered.into_iter().for_each(|what| session.screen.line(format!("not checked: {what}")));
+    uncovered.into_iter().for_each(|what| session.screen.paragraph(format!("not checked: {what}")));
     Ok(exit)
 }
 

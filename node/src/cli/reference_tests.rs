@@ -4,15 +4,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use causeway_admin::eventbridge::{ACTIONS, BUS_ACTIONS};
-use clap::{Command, CommandFactory as _, Id};
+use clap::{Command, Id};
 
-use crate::cli::args::Arguments;
+use crate::cli::{help, paragraph};
 
 const PAGE: &str = include_str!("../../../docs/reference.md");
 const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
-
-/// Width of the help, in characters.
-const WIDTH: usize = 120;
 
 const HEAD: &str = "# Reference
 
@@ -27,18 +24,17 @@ fn commands(page: &mut String, command: &Command, path: &str, common: &[Id]) {
             commands(page, command, &path, common);
             continue;
         }
-        let own = common.iter().fold(command.clone().term_width(WIDTH), |command, option| {
-            command.mut_arg(option, |argument| argument.hide(true))
-        });
-        let help = own.bin_name(&path).render_help().to_string();
-        let help: Vec<&str> = help.lines().map(str::trim_end).collect();
-        write!(page, "\n### `{path}`\n\n```\n{}\n```\n", help.join("\n").trim_end()).unwrap();
+        let own = common
+            .iter()
+            .fold(command.clone(), |command, option| command.mut_arg(option, |argument| argument.hide(true)));
+        let help = help::formatted(&own.bin_name(&path).render_help(), paragraph::WIDTH);
+        write!(page, "\n### `{path}`\n\n```\n{help}\n```\n").unwrap();
     }
 }
 
 fn page() -> String {
     let mut page = HEAD.to_owned();
-    let mut program = Arguments::command().term_width(WIDTH);
+    let mut program = help::command(true);
     program.build();
     let common: Vec<_> = program.get_arguments().filter(|argument| argument.is_global_set()).collect();
     page.push_str("\n## Commands\n\nOptions that each of them takes:\n\n| option | variable | |\n|---|---|---|\n");

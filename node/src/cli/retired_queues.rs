@@ -29,7 +29,7 @@ pub fn execute(session: &mut Session, arguments: &RetireQueuesArguments) -> Resu
         for RetiredQueue { source, uncopied_messages } in &planned.queues {
             session.screen.remark(format!("{source}: {}", not_copied(*uncopied_messages)));
         }
-        if !confirmed(session, *yes, &format!("retire {} of {name} all the same?", count(&planned)))? {
+        if !confirmed(session, *yes, &format!("retire {} of {name} anyway?", count(&planned)))? {
             return Ok(Exit::Failed);
         }
     }

@@ -7,9 +7,13 @@
 use std::io::{IsTerminal, Write};
 
 use crate::cli::language::translate;
+use crate::cli::paragraph;
 use crate::cli::table::{Table, Tone, count};
 use crate::cli::yaml;
 use crate::printable::{one_line, printable};
+
+/// A smaller width of a terminal is taken for a mistake.
+const NARROWEST: usize = 20;
 
 /// A line whose parts have colours.
 #[derive(Debug, Clone, Default)]
@@ -66,6 +70,8 @@ pub struct Screen {
     err: Box<dyn Write + Send>,
     /// Width of a line in characters; unlimited without a terminal.
     pub width: usize,
+    /// Width at which sentences are wrapped where `width` is unlimited. Data is never cut for it.
+    pub text_width: usize,
     /// Use colour.
     pub colour: bool,
     /// The output is a terminal on which lines can be overwritten.
@@ -86,6 +92,7 @@ impl Screen {
             out: Box::new(std::io::stdout()),
             err: Box::new(std::io::stderr()),
             width: if live { terminal_width() } else { usize::MAX },
+            text_width: if live { usize::MAX } else { columns_variable().unwrap_or(paragraph::WIDTH) },
             colour: live && !dumb && !plain("NO_COLOR"),
             live: live && !dumb,
             yaml: false,
@@ -96,12 +103,18 @@ impl Screen {
     /// Creates a screen with other outputs, without a terminal.
     #[must_use]
     pub fn new(out: Box<dyn Write + Send>, err: Box<dyn Write + Send>, width: usize) -> Self {
-        Self { out, err, width, colour: false, live: false, yaml: false, closed: false }
+        Self { out, err, width, text_width: usize::MAX, colour: false, live: false, yaml: false, closed: false }
     }
 
     /// Writes a line of the result, in the user's language.
     pub fn line(&mut self, text: impl AsRef<str>) {
         self.verbatim(translate(text.as_ref()));
+    }
+
+    /// Like [`Self::line`], and wraps it.
+    pub fn paragraph(&mut self, text: impl AsRef<str>) {
+        let width = self.width.min(self.text_width).saturating_sub(2);
+        self.verbatim(paragraph::fill(&translate(text.as_ref()), width).join("\n  "));
     }
 
     /// Writes a line of the result that is data, or translated already.
@@ -138,14 +151,25 @@ impl Screen {
 
     /// Writes a line that is not part of the result.
     pub fn remark(&mut self, text: impl AsRef<str>) {
+        self.verbatim_remark(translate(text.as_ref()));
+    }
+
+    /// Like [`Self::remark`], for a text that is translated already.
+    pub fn verbatim_remark(&mut self, text: impl AsRef<str>) {
         // If standard error is closed, nobody can be informed.
-        let _ = writeln!(self.err, "{}", printable(&translate(text.as_ref())));
+        let _ = writeln!(self.err, "{}", printable(text.as_ref()));
+    }
+
+    /// Writes a line with its colours.
+    pub fn painted(&mut self, line: &Line) {
+        self.write(&format!("{}\n", line.painted(self.colour)));
     }
 
     /// Writes a table.
     pub fn table(&mut self, table: &Table) {
-        for line in table.lines(self.width, self.colour) {
-            self.write(&format!("{line}\n"));
+        let lines = if self.text_width < self.width { table.flow(self.text_width) } else { table.layout(self.width) };
+        for line in lines {
+            self.write(&format!("{}\n", line.painted(self.colour)));
         }
     }
 
@@ -175,9 +199,13 @@ impl Screen {
     }
 }
 
+/// The width in `COLUMNS`.
+fn columns_variable() -> Option<usize> {
+    std::env::var("COLUMNS").ok()?.parse().ok().filter(|columns| *columns >= NARROWEST)
+}
+
 fn terminal_width() -> usize {
     const USUAL: usize = 80;
-    let reported = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     let asked = rustix::termios::tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
-    asked.or(reported).filter(|columns| *columns >= 20).unwrap_or(USUAL)
+    asked.filter(|columns| *columns >= NARROWEST).or_else(columns_variable).unwrap_or(USUAL)
 }

@@ -120,7 +120,7 @@ fn update(session: &mut Session, arguments: UpdateStreamArguments) -> Result<Exi
         return Ok(Exit::Done);
     }
     session.screen.line(format!("stream {name} is changed"));
-    session.screen.line(format!("  see from where on it holds: causeway stream rule-history {name}"));
+    session.screen.line(format!("  see the offsets from which it applies: causeway stream rule-history {name}"));
     Ok(Exit::Done)
 }
 
@@ -306,9 +306,9 @@ fn set(
     }
     let sentence = match verb {
         "pause" => {
-            format!("stream {name} is paused; everything is kept, and it goes on with: causeway stream resume {name}")
+            format!("stream {name} is paused and keeps its offsets; continue with: causeway stream resume {name}")
         }
-        _ => format!("stream {name} goes on where it stopped"),
+        _ => format!("stream {name} is resumed"),
     };
     session.screen.line(sentence);
     Ok(Exit::Done)

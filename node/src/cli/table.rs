@@ -1,13 +1,15 @@
 //! Text tables: aligned, without lines, and no wider than the terminal.
 //!
 //! If a table is too wide, the least important columns are left out first. Then the longest texts are cut with `…`, or
-//! wrapped if their end matters. Colour only repeats information that the text contains.
+//! wrapped if their end matters. Without a terminal nothing is left out or cut, and only such texts are wrapped. Colour
+//! only repeats information that the text contains.
 //!
 //! `comfy-table` has neither columns that are left out by importance nor notes below a row.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr as _};
 
 use crate::cli::language::{current, own};
+use crate::cli::paragraph::fill;
 use crate::cli::screen::Line;
 use crate::printable::one_line;
 
@@ -50,7 +52,7 @@ impl Column {
         self
     }
 
-    /// Wraps long texts. Takes effect only in the last column.
+    /// Wraps long texts.
     #[must_use]
     pub const fn wrapped(mut self) -> Self {
         self.wraps = true;
@@ -155,13 +157,50 @@ impl Table {
     /// Lays out the table. No line is wider than `width`.
     #[must_use]
     pub fn layout(&self, width: usize) -> Vec<Line> {
-        let kept = self.fit(width);
+        self.lines_of(&self.fit(width), width, wrap)
+    }
+
+    /// Lays out the table without losing a letter. It fits `width` unless its data is wider.
+    #[must_use]
+    pub fn flow(&self, width: usize) -> Vec<Line> {
+        let kept = self.narrowed(width);
+        match self.columns.split_last() {
+            Some((last, others)) if last.wraps && !others.is_empty() && total(&kept) > width => {
+                let table = self.with_notes_for(others);
+                table.lines_of(&table.narrowed(width), width, fill)
+            }
+            _ => self.lines_of(&kept, width, fill),
+        }
+    }
+
+    /// Widths of all columns, of which only wrapped ones give way.
+    fn narrowed(&self, width: usize) -> Vec<Option<usize>> {
+        let mut kept = self.natural_widths();
+        while total(&kept) > width {
+            let wrapped = self.columns.iter().zip(&mut kept).filter(|(column, _)| column.wraps);
+            let widest = wrapped.filter_map(|(_, width)| width.as_mut()).max().filter(|width| **width > READABLE);
+            let Some(widest) = widest else { break };
+            *widest = widest.saturating_sub(1);
+        }
+        kept
+    }
+
+    /// The table with only these first columns. The texts of the others stand below their rows.
+    fn with_notes_for(&self, columns: &[Column]) -> Self {
+        let rows = self.rows.iter().cloned().map(|Row { mut cells, notes }| {
+            let moved = cells.split_off(columns.len().min(cells.len()));
+            Row { cells, notes: moved.into_iter().filter(|cell| !cell.text.is_empty()).chain(notes).collect() }
+        });
+        Self { columns: columns.to_vec(), rows: rows.collect() }
+    }
+
+    fn lines_of(&self, kept: &[Option<usize>], width: usize, wrap: Wrap) -> Vec<Line> {
         let mut lines = Vec::new();
         let titles: Vec<Cell> =
             self.columns.iter().map(|column| Cell::data(current().heading(column.title), Tone::Quiet)).collect();
-        lines.extend(self.row_lines(&titles, &kept));
+        lines.extend(self.row_lines(&titles, kept, wrap));
         for row in &self.rows {
-            lines.extend(self.row_lines(&row.cells, &kept));
+            lines.extend(self.row_lines(&row.cells, kept, wrap));
             for Cell { text: note, tone } in &row.notes {
                 let lead = INDENT.saturating_add(GAP);
                 for part in wrap(note, width.saturating_sub(lead)) {
@@ -172,17 +211,17 @@ impl Table {
         lines
     }
 
-    /// Width of each column; none for columns that are left out.
-    fn fit(&self, width: usize) -> Vec<Option<usize>> {
+    fn natural_widths(&self) -> Vec<Option<usize>> {
         let natural = self.columns.iter().enumerate().map(|(position, column)| {
             let cells = self.rows.iter().filter_map(|row| row.cells.get(position));
             cells.map(|cell| count(&cell.text)).chain([count(current().heading(column.title))]).max()
         });
-        let mut kept: Vec<Option<usize>> = natural.collect();
-        let total = |kept: &[Option<usize>]| {
-            let widths = kept.iter().flatten().map(|width| width.saturating_add(GAP));
-            widths.fold(INDENT.saturating_sub(GAP), usize::saturating_add)
-        };
+        natural.collect()
+    }
+
+    /// Width of each column; none for columns that are left out.
+    fn fit(&self, width: usize) -> Vec<Option<usize>> {
+        let mut kept = self.natural_widths();
         loop {
             let excess = total(&kept).saturating_sub(width);
             if excess == 0 {
@@ -208,37 +247,40 @@ impl Table {
         }
     }
 
-    /// Formats a row, as several lines if the last column is wrapped.
-    fn row_lines(&self, cells: &[Cell], kept: &[Option<usize>]) -> Vec<Line> {
-        let mut line = Line::default().gap(INDENT);
-        let mut behind = Vec::new();
-        let mut offset = INDENT;
-        let fields = self.columns.iter().zip(kept).zip(cells);
-        let shown: Vec<_> = fields.filter_map(|((column, width), cell)| Some((column, (*width)?, cell))).collect();
-        let last = shown.len().saturating_sub(1);
-        for (position, (column, width, cell)) in shown.into_iter().enumerate() {
-            let text = if column.wraps && position == last {
-                let mut parts = wrap(&cell.text, width).into_iter();
-                let first = parts.next().unwrap_or_default();
-                behind = parts.map(|part| Line::default().gap(offset).text(part, cell.tone)).collect();
-                first
-            } else {
-                cut(&cell.text, width)
-            };
-            offset = offset.saturating_add(width).saturating_add(GAP);
-            let padding = width.saturating_sub(count(&text));
-            line = match column.side {
-                Side::Right => line.gap(padding).text(text, cell.tone),
-                Side::Left if position == last => line.text(text, cell.tone),
-                Side::Left => line.text(text, cell.tone).gap(padding),
-            };
-            if position != last {
-                line = line.gap(GAP);
+    /// Formats a row, as several lines if a column is wrapped.
+    fn row_lines(&self, cells: &[Cell], kept: &[Option<usize>], wrap: Wrap) -> Vec<Line> {
+        let fields = self.columns.iter().zip(kept).zip(cells).filter_map(|((column, width), cell)| {
+            let width = (*width)?;
+            let parts = if column.wraps { wrap(&cell.text, width) } else { vec![cut(&cell.text, width)] };
+            Some((column.side, width, cell.tone, parts))
+        });
+        let fields = Vec::from_iter(fields);
+        let height = fields.iter().map(|(.., parts)| parts.len()).max().unwrap_or(1);
+        let line_at = |index: usize| {
+            // Blanks are written only before a field, so that the last one is not padded.
+            let (mut line, mut blanks) = (Line::default(), INDENT);
+            for (side, width, tone, parts) in &fields {
+                let Some(text) = parts.get(index) else {
+                    blanks = blanks.saturating_add(*width).saturating_add(GAP);
+                    continue;
+                };
+                let padding = width.saturating_sub(count(text));
+                let (before, behind) = if *side == Side::Right { (padding, 0) } else { (0, padding) };
+                line = line.gap(blanks.saturating_add(before)).text(text.clone(), *tone);
+                blanks = behind.saturating_add(GAP);
             }
-        }
-        behind.insert(0, line);
-        behind
+            line
+        };
+        (0..height).map(line_at).collect()
     }
+}
+
+/// Breaks a text into lines of a width.
+type Wrap = fn(&str, usize) -> Vec<String>;
+
+/// Width of a table with these columns.
+fn total(kept: &[Option<usize>]) -> usize {
+    kept.iter().flatten().map(|width| width.saturating_add(GAP)).fold(INDENT.saturating_sub(GAP), usize::saturating_add)
 }
 
 /// Columns of the terminal that a text takes. Chinese characters take two.
@@ -268,24 +310,8 @@ pub fn cut(text: &str, width: usize) -> String {
 /// Wraps a text at spaces. Words that are longer than `width` are cut.
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
-    if count(text) <= width {
-        return vec![text.to_owned()];
-    }
-    let mut lines = vec![String::new()];
-    for word in text.split(' ').filter(|word| !word.is_empty()) {
-        // Chinese has no spaces: a line may end behind any of its characters.
-        for (position, piece) in word.split_inclusive(|letter: char| letter.width() == Some(2)).enumerate() {
-            let (gap, piece) = (if position == 0 { " " } else { "" }, cut(piece, width.max(1)));
-            match lines.last_mut() {
-                Some(line) if line.is_empty() => line.push_str(&piece),
-                Some(line) if count(line).saturating_add(gap.len()).saturating_add(count(&piece)) <= width => {
-                    line.extend([gap, piece.as_str()]);
-                }
-                _ => lines.push(piece),
-            }
-        }
-    }
-    lines
+    let cut = |line: String| if count(&line) > width { cut(&line, width.max(1)) } else { line };
+    fill(text, width).into_iter().map(cut).collect()
 }
 
 #[cfg(test)]
@@ -333,6 +359,31 @@ mod tests {
         assert_eq!(table.lines(47, false), narrow);
         assert!(table.lines(20, false).iter().all(|line| count(line) <= 20));
         assert_eq!(table.lines(200, false).len(), 2);
+    }
+
+    #[test]
+    fn without_a_terminal_sentences_are_wrapped_or_go_below_and_data_stays() {
+        let flowed = |name: &str| {
+            let columns =
+                [Column::left("NAME").spare(1), Column::left("TOPICS").wrapped(), Column::left("WHY").wrapped()];
+            let mut table = Table::new(columns.into());
+            table.row(
+                [name, "orders, payments, refunds, stock", "connection refused by the far end"].map(Cell::from).into(),
+            );
+            Vec::from_iter(table.flow(66).iter().map(|line| line.painted(false)))
+        };
+        let beside = [
+            "  NAME  TOPICS                        WHY",
+            "  dr    orders, payments, refunds,    connection refused by the",
+            "        stock                         far end",
+        ];
+        assert_eq!(flowed("dr"), beside);
+        let below = [
+            "  NAME                       TOPICS",
+            "  a-name-that-is-quite-long  orders, payments, refunds, stock",
+            "    connection refused by the far end",
+        ];
+        assert_eq!(flowed("a-name-that-is-quite-long"), below);
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod data;
 mod link_queues;
 mod streams;
 mod tls;
+mod wording;
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

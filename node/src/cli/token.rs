@@ -17,7 +17,7 @@ pub fn reset(path: Option<&Path>, screen: &mut Screen) -> Exit {
     with_config(path, screen, |config, screen| {
         let token = replaced(config)?;
         screen.line(format!("  token  {token}"));
-        screen.line("         shown this once; the old one is worth nothing when the node starts again");
+        screen.line("         shown this once; the old token stops working when the node starts again");
         Ok(())
     })
 }

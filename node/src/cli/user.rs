@@ -42,7 +42,7 @@ pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Fail
                 return effects(session, &answer);
             }
             let lines = [
-                format!("user {name} is there, without credentials yet"),
+                format!("user {name} is created, and has no credentials yet"),
                 format!("  a token for CLI and API: causeway user token {name}"),
                 format!("  an access key for Alibaba's SDKs: causeway user key create {name}"),
             ];
@@ -69,7 +69,7 @@ pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Fail
             if change.dry_run {
                 return effects(session, &answer);
             }
-            done(session, &answer, format!("user {name} is changed; that holds at once"))
+            done(session, &answer, format!("user {name} is changed, with immediate effect"))
         }
         UserCommand::Delete { name, change } => {
             let answer = session.api.delete(&format!("{}{}", path(&name), query(change.dry_run)))?;

@@ -237,7 +237,7 @@ impl Course<'_> {
             self.tell(title, found, end);
             let Some(next) = next else { return Ok(true) };
             if found.count() > MOST_DIFFERENCES {
-                self.session.screen.remark(format!("{title}: compared up to {} only, so much is wrong", found.to));
+                self.session.screen.remark(format!("{title}: too many differences, compared only up to {}", found.to));
                 return Ok(true);
             }
             cursor = format!("&cursor={}", segment(&next));

@@ -344,6 +344,7 @@ pub fn instance(name: &str, access: &Access) -> Value {
 }
 
 fn output(command: &mut Command) -> Output {
+    command.env(product::UNWRAPPED.0, product::UNWRAPPED.1);
     command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"))
 }
 

@@ -126,7 +126,7 @@ fn a_site_adds_up_a_late_start_and_a_group_that_no_link_selects() {
     // Messages that have expired at the primary are no loss of the move.
     pair.source.stub.store().expire(&topic(0), 0, 90);
     wait_skipped(&pair, 10);
-    expect(&pair, &format!("{switchover} 41"), 0, "2 of 2 links are there");
+    expect(&pair, &format!("{switchover} 41"), 0, "2 of 2 links have switched");
 }
 
 fn site_of_two_stages() -> Pair {

@@ -57,7 +57,7 @@ pub(super) fn lacking(session: &mut Session, declared: &Declaration, prunes: boo
     let steps = others.extract_if(.., |other| prunes && is_pruned(other)).map(step).collect();
     others.sort_by_key(|other| !is_pruned(other));
     for other @ (kind, name) in others.iter().take(MOST_NAMED) {
-        let object = format!("{} {name}", kind.word());
+        let object = format!("{} {name}", kind.prose());
         session.screen.remark(if is_pruned(other) {
             format!("{object} is not in the file; --prune deletes it")
         } else {
@@ -129,7 +129,7 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
     let mut uses = sites.chain(links).chain(streams).chain(instances);
     let needed = uses.find(|((user, name), (kind, used))| !goes(*user, name) && goes(*kind, used));
     if let Some(((user, name), (kind, used))) = needed {
-        let message = format!("{} {name} is not in the file and uses {} {used}, which is", user.word(), kind.word());
+        let message = format!("{} {name} is not in the file and uses {} {used}, which is", user.prose(), kind.prose());
         let code = match kind {
             Kind::Network => ErrorCode::NetworkInUse,
             Kind::Link => ErrorCode::ObjectInUse,
@@ -138,7 +138,8 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
         return Err(Failure::new(code, message).advise("nothing was deleted"));
     }
     let mut table = Table::new(vec![Column::left("ACTION"), Column::left("WHAT")]);
-    all.iter().for_each(|(kind, name)| table.row(vec!["delete".into(), own(format!("{} {name}", kind.word())).into()]));
+    all.iter()
+        .for_each(|(kind, name)| table.row(vec!["delete".into(), own(format!("{} {name}", kind.prose())).into()]));
     let of_file = json!({ "applied": !arguments.change.dry_run, "changes": all.iter().map(|(kind, name)| json!({ "kind": kind, "name": name })).collect::<Vec<_>>() });
     let is_for_people = session.format != Format::Json;
     match (all.is_empty(), is_for_people) {
@@ -162,7 +163,7 @@ pub fn delete(session: &mut Session, arguments: &DeleteArguments) -> Result<Exit
                 session.screen.remark(warning);
             }
             if is_for_people {
-                session.screen.line(format!("{} {name} deleted", kind.word()));
+                session.screen.line(format!("{} {name} deleted", kind.prose()));
             }
         }
     }

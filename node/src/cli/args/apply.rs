@@ -9,7 +9,7 @@ use crate::cli::args::{Change, Wait};
 /// A file that declares instances, streams and users.
 #[derive(Debug, Args)]
 pub struct DeclaredFile {
-    /// A file as `causeway export` writes it, or a folder of such files; - for standard input
+    /// File in the format of causeway export, or a folder of them; - for standard input
     #[arg(short, long, value_name = "FILE")]
     pub file: PathBuf,
 }
@@ -19,7 +19,9 @@ pub struct DeclaredFile {
 pub struct ComparedFile {
     #[command(flatten)]
     pub declared: DeclaredFile,
-    /// Delete objects that the file lacks, if it has a section for their kind, even an empty one
+    /// Also delete objects that the file does not list
+    ///
+    /// Applies only to kinds that have a section in the file, even an empty one.
     #[arg(long)]
     pub prune: bool,
 }
@@ -30,7 +32,7 @@ pub struct ApplyArguments {
     /// Settings to add.
     #[command(flatten)]
     pub compared: ComparedFile,
-    /// Do not ask before anything is changed
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// Options of every change.
@@ -47,7 +49,7 @@ pub struct DeleteArguments {
     /// Settings to remove.
     #[command(flatten)]
     pub declared: DeclaredFile,
-    /// Do not ask before anything is removed
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// Options of every change.

@@ -7,17 +7,17 @@ use clap::Subcommand;
 /// Changes made by users.
 #[derive(Debug, Subcommand)]
 pub enum AuditCommand {
-    /// Show who changed what, and when
+    /// List who changed what, and when
     List {
-        /// Number of the newest records
+        /// Number of records, counted from the newest
         #[arg(long, value_name = "COUNT", default_value_t = 50)]
         last: usize,
     },
-    /// Write every record that is kept, one JSON object a line
+    /// Print all retained records, one JSON object per line
     Export,
-    /// Find out whether a record was changed or left out
+    /// Check that no record was altered or removed
     Verify {
-        /// Earlier export: the cluster's records have to continue it
+        /// Earlier export that the cluster's records must continue
         file: Option<PathBuf>,
     },
 }

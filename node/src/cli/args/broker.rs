@@ -7,11 +7,11 @@ use crate::cli::args::Change;
 /// A renamed broker.
 #[derive(Debug, Args)]
 pub struct RenameBroker {
-    /// The instance
+    /// Name of the instance
     pub instance: String,
-    /// Previous name of the broker
+    /// Old name of the broker
     pub broker: String,
-    /// Present name of the broker
+    /// New name of the broker
     pub to: String,
     /// Options of every change.
     #[command(flatten)]
@@ -21,9 +21,9 @@ pub struct RenameBroker {
 /// A broker whose present store is accepted.
 #[derive(Debug, Args)]
 pub struct AcceptBroker {
-    /// The instance
+    /// Name of the instance
     pub instance: String,
-    /// The broker
+    /// Name of the broker
     pub broker: String,
     /// Options of every change.
     #[command(flatten)]

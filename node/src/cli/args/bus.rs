@@ -14,17 +14,17 @@ use crate::cli::parse::{self, StartArgument};
 /// Commands that every object of a bus has.
 #[derive(Debug, Subcommand)]
 pub enum ObjectCommand {
-    /// List them
+    /// List all objects of this kind
     List,
-    /// Show one with its settings
+    /// Show an object and its settings
     Show {
-        /// Its name; BUS/NAME for a rule
+        /// Name of the object; for a rule, BUS/NAME
         name: String,
     },
-    /// Delete one that nothing else uses
+    /// Delete an unused object
     #[command(alias = "remove")]
     Delete {
-        /// Its name; BUS/NAME for a rule
+        /// Name of the object; for a rule, BUS/NAME
         name: String,
         #[command(flatten)]
         change: Change,
@@ -33,65 +33,67 @@ pub enum ObjectCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum BusCommand {
-    /// Create a bus, and its topic
+    /// Create an event bus and the topic that stores its events
     #[command(alias = "add")]
     Create {
-        /// Its name
+        /// Name of the bus
         name: String,
-        /// The instance that keeps its events
+        /// Instance that stores the events
         #[arg(long, value_name = "NAME")]
         instance: String,
-        /// Its topic there; CAUSEWAY_BUS_NAME without it
+        /// Topic that stores the events (default: CAUSEWAY_BUS_NAME)
         #[arg(long, value_name = "TOPIC")]
         topic: Option<String>,
-        /// Queues of a new topic on each master; 4 without it
+        /// Queues on each master, for a new topic (default: 4)
         #[arg(long, value_name = "NUMBER")]
         queues: Option<u32>,
         #[command(flatten)]
         settings: BusArguments,
     },
-    /// Change a bus; what is not given stays
+    /// Update a bus
+    ///
+    /// Options that you omit keep their values.
     #[command(alias = "change")]
     Update {
-        /// Its name
+        /// Name of the bus
         name: String,
         #[command(flatten)]
         settings: BusArguments,
     },
     #[command(flatten)]
     Object(ObjectCommand),
-    /// Put an event on a bus, or the CloudEvents of a file
+    /// Publish an event, or the CloudEvents in a file
     Put(PutArguments),
-    /// List the events of a time span
+    /// List the events of a time range
     Events(EventArguments),
-    /// Show where an event is: when it was stored, which rules matched, and what each target answered
+    /// Trace an event: the rules that matched, and each target's response
     Trace {
         /// Name of the bus
         name: String,
-        /// Id of the event
+        /// ID of the event
         id: String,
     },
-    /// Deliver the events of a time span again, beside new ones
+    /// Deliver the events of a time range again, alongside new events
     Replay {
         /// Name of the bus
         name: String,
-        /// A rule whose targets get them; repeatable
+        /// Rule whose targets receive the events (repeatable)
         #[arg(long = "rule", value_name = "NAME", required = true)]
         rules: Vec<String>,
-        /// Events that were stored from this time on: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago
+        /// Start of the range: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago
         #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
         from: Timestamp,
-        /// And before this time; now without it
+        /// End of the range (default: now)
         #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
         until: Option<Timestamp>,
         #[command(flatten)]
         change: Change,
     },
-    /// End the replays of rules
+    /// Cancel the replays of rules
     CancelReplay {
         /// Name of the bus
         name: String,
-        /// A rule; repeatable
+        /// Rule whose replays to cancel (repeatable)
         #[arg(long = "rule", value_name = "NAME", required = true)]
         rules: Vec<String>,
         #[command(flatten)]
@@ -101,13 +103,13 @@ pub enum BusCommand {
 
 #[derive(Debug, Args)]
 pub struct BusArguments {
-    /// Whether the answer to each delivery is recorded; true for a new bus without it
+    /// Record the response to each delivery (default: true)
     #[arg(long, value_name = "true|false")]
     pub traces: Option<bool>,
-    /// The acknowledgement that events need: confirmed (by slave and disk, as the broker is configured) or stored
+    /// Required acknowledgement: confirmed (SEND_OK) or stored (on the master)
     #[arg(long, value_name = "confirmed|stored", value_parser = parse::word::<Durability>)]
     pub durability: Option<Durability>,
-    /// Its description
+    /// Free-text description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
     #[command(flatten)]
@@ -118,22 +120,22 @@ pub struct BusArguments {
 pub struct PutArguments {
     /// Name of the bus
     pub name: String,
-    /// File with the JSON of a CloudEvent or of an array of them; - for standard input
+    /// JSON file with one CloudEvent or an array of them; - for standard input
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["kind", "data", "source", "id", "subject"])]
     pub file: Option<PathBuf>,
     /// Type of the event
     #[arg(long = "type", value_name = "TYPE", required_unless_present = "file")]
     pub kind: Option<String>,
-    /// Its data: JSON, or else a text
+    /// Data of the event: JSON, or else plain text
     #[arg(long, value_name = "JSON", allow_hyphen_values = true)]
     pub data: Option<String>,
-    /// Its source; command-line without it
+    /// Source of the event (default: command-line)
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
-    /// Its id; a random one without it
+    /// ID of the event (default: random)
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
-    /// Its subject
+    /// Subject of the event
     #[arg(long, value_name = "TEXT")]
     pub subject: Option<String>,
     #[command(flatten)]
@@ -144,34 +146,37 @@ pub struct PutArguments {
 pub struct EventArguments {
     /// Name of the bus
     pub name: String,
-    /// Events that were stored from this time on: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago; 10m without it
+    /// Start of the range: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago (default: 10m)
     #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
     pub from: Option<Timestamp>,
-    /// And before this time
+    /// End of the range (default: now)
     #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
     pub until: Option<Timestamp>,
-    /// Only those of this source
+    /// Only events from this source
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
-    /// Only those of this type
+    /// Only events of this type
     #[arg(long = "type", value_name = "TYPE")]
     pub kind: Option<String>,
-    /// Only those that the pattern of this rule matches
+    /// Only events that match this rule
     #[arg(long, value_name = "NAME")]
     pub rule: Option<String>,
-    /// At most so many, oldest first
+    /// Maximum number of events, oldest first
     #[arg(long, value_name = "NUMBER", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum SourceCommand {
-    /// Create a source; without a kind it is a name for programs that put events
+    /// Create a source that publishes events to a bus
+    ///
+    /// Choose --rocketmq, --kafka, --webhook or --schedule. Without one, the source is only a name for applications
+    /// that publish through the API.
     #[command(alias = "add")]
     Create {
-        /// Its name, unique among all buses
+        /// Name of the source, unique across all buses
         name: String,
-        /// The bus that gets its events
+        /// Bus that receives the events
         #[arg(long, value_name = "NAME")]
         bus: String,
         #[command(flatten)]
@@ -179,10 +184,12 @@ pub enum SourceCommand {
         #[command(flatten)]
         change: Change,
     },
-    /// Change a source; what is not given stays. With another topic it begins anew
+    /// Update a source
+    ///
+    /// Options that you omit keep their values. Changing the topic resets the position.
     #[command(alias = "change")]
     Update {
-        /// Its name
+        /// Name of the source
         name: String,
         #[command(flatten)]
         settings: Box<SourceArguments>,
@@ -191,16 +198,16 @@ pub enum SourceCommand {
     },
     #[command(flatten)]
     Object(ObjectCommand),
-    /// Try the message again at which a source has stopped
+    /// Retry the message that stopped a source
     Retry {
-        /// Its name
+        /// Name of the source
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Give up the message at which a source has stopped, and go on
+    /// Skip the message that stopped a source, and continue
     Skip {
-        /// Its name
+        /// Name of the source
         name: String,
         #[command(flatten)]
         change: Change,
@@ -209,52 +216,54 @@ pub enum SourceCommand {
 
 #[derive(Debug, Args)]
 pub struct SourceArguments {
-    /// Each message of this topic becomes an event
+    /// Source: each message of this RocketMQ topic
     #[arg(long, value_name = "INSTANCE/TOPIC", value_parser = parse::endpoint, group = "origin")]
     pub rocketmq: Option<PlaceSettings>,
-    /// Each record of this topic becomes an event
+    /// Source: each record of this Kafka topic
     #[arg(long, value_name = "CONNECTION/TOPIC", value_parser = parse::endpoint, group = "origin")]
     pub kafka: Option<PlaceSettings>,
-    /// Each HTTP request with the source's token becomes an event
+    /// Source: each HTTP request that carries the source's token
     #[arg(long, group = "origin")]
     pub webhook: bool,
-    /// An event at these times: second, minute, hour, day, month, weekday, as "0 30 8 * * MON-FRI"
+    /// Source: a cron schedule, such as "0 30 8 * * MON-FRI"
+    ///
+    /// The fields are second, minute, hour, day, month and weekday.
     #[arg(long, value_name = "CRON", group = "origin")]
     pub schedule: Option<String>,
-    /// RocketMQ, Kafka: latest, earliest or a time; latest without it
+    /// RocketMQ, Kafka: where to start: latest (default), earliest or a time
     #[arg(long, value_name = "POSITION", value_parser = parse::start_argument)]
     pub start: Option<StartArgument>,
-    /// RocketMQ: only messages with these tags, as "paid || shipped"
+    /// RocketMQ: tag filter, such as "paid || shipped"
     #[arg(long, value_name = "TAGS")]
     pub tag: Option<String>,
-    /// RocketMQ: only messages whose properties fit this SQL92 condition
+    /// RocketMQ: SQL92 filter on properties
     #[arg(long, value_name = "CONDITION")]
     pub sql: Option<String>,
-    /// RocketMQ, Kafka: begin at the offsets of this consumer group, where it has some
+    /// RocketMQ, Kafka: start at this consumer group's offsets, if it has any
     #[arg(long, value_name = "GROUP")]
     pub group: Option<String>,
-    /// RocketMQ, Kafka: the encoding of bodies, as GBK; UTF-8 without it
+    /// RocketMQ, Kafka: character set of bodies, such as GBK (default: UTF-8)
     #[arg(long, value_name = "NAME")]
     pub charset: Option<String>,
-    /// RocketMQ, Kafka: json, text or binary; without it the first of these that a body fits
+    /// RocketMQ, Kafka: json, text or binary (default: the first that fits)
     #[arg(long, value_name = "FORMAT", value_parser = parse::word::<BodyFormat>)]
     pub body_format: Option<BodyFormat>,
-    /// Webhook: accept only this method; repeatable
+    /// Webhook: allowed HTTP method (repeatable)
     #[arg(long = "method", value_name = "METHOD")]
     pub methods: Vec<String>,
-    /// Webhook: accept only senders at this address or block; repeatable
+    /// Webhook: allowed IP address or CIDR block (repeatable)
     #[arg(long = "sender", value_name = "ADDRESS")]
     pub addresses: Vec<String>,
-    /// Webhook: accept only requests with this host as their referer; repeatable
+    /// Webhook: allowed host in the Referer header (repeatable)
     #[arg(long = "referer", value_name = "HOST")]
     pub referers: Vec<String>,
-    /// Schedule: its offset from UTC, as GMT+8:00
+    /// Schedule: time zone, such as GMT+8:00
     #[arg(long, value_name = "ZONE")]
     pub time_zone: Option<String>,
-    /// Schedule: JSON that each event carries
+    /// Schedule: JSON data of each event
     #[arg(long, value_name = "JSON")]
     pub data: Option<String>,
-    /// Its description
+    /// Free-text description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
 }

@@ -12,24 +12,24 @@ pub const DIRECTORY: &str = "certs";
 /// Certificates.
 #[derive(Debug, Subcommand)]
 pub enum CertsCommand {
-    /// Make a certificate authority of your own
+    /// Create a certificate authority (CA)
     Init(InitArguments),
-    /// Make the certificate and the key of a node
+    /// Issue a certificate and key for a node
     Issue(IssueArguments),
-    /// Make a certificate and a key for a user of the API, to show in place of a token
+    /// Issue a client certificate that an API user presents instead of a token
     IssueUser(IssueUserArguments),
-    /// Issue the certificate of one node when it is due, with an authority that a platform mounts
+    /// Issue or renew a node's certificate when due, with a mounted CA
     Keep(KeepArguments),
-    /// Make certificates of nodes anew, with new keys and the names that they have
+    /// Renew node certificates with new keys and the same names
     Renew(RenewArguments),
-    /// Show which certificates there are, when they end and what is wrong with them
+    /// List certificates with their expiry dates and problems
     Show(Directory),
 }
 
 /// Location of the authority.
 #[derive(Debug, Args)]
 pub struct Directory {
-    /// Directory of the authority (ca.pem, ca-key.pem) and of the nodes' files
+    /// Directory of the CA (ca.pem, ca-key.pem) and of the nodes' files
     #[arg(long, default_value = DIRECTORY, value_name = "DIRECTORY")]
     pub directory: PathBuf,
 }
@@ -40,10 +40,10 @@ pub struct InitArguments {
     /// Its location.
     #[command(flatten)]
     pub place: Directory,
-    /// Whose authority it is, as its certificate says
+    /// Organisation name in the CA certificate
     #[arg(long, default_value = "Causeway", value_name = "NAME")]
     pub organisation: String,
-    /// Lifetime: a number with h, d or y
+    /// Lifetime, such as 12h, 90d or 10y
     #[arg(long, default_value = "10y", value_name = "TIME")]
     pub valid_for: String,
     /// Options of every change.
@@ -54,25 +54,25 @@ pub struct InitArguments {
 /// The certificate of a node that is kept current.
 #[derive(Debug, Args)]
 pub struct KeepArguments {
-    /// The node's name, as node.name in its configuration
+    /// Name of the node, as in its node.name
     #[arg(long, value_name = "NODE")]
     pub name: String,
-    /// IP address or DNS name that the certificate shall carry too, without a port; give it again for each
+    /// Additional IP address or DNS name, without a port (repeatable)
     #[arg(long = "host", value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// PEM file of the authorities that the node trusts, among them the one that signs
+    /// CA certificates (PEM) that the node trusts, including the signing CA
     #[arg(long, value_name = "FILE")]
     pub authority_file: PathBuf,
-    /// PEM file of the key that signs
+    /// Private key (PEM) of the signing CA
     #[arg(long, value_name = "FILE")]
     pub authority_key_file: PathBuf,
-    /// Directory for ca.pem and the node's two files
+    /// Output directory for ca.pem and the node's certificate and key
     #[arg(long, value_name = "DIRECTORY")]
     pub out: PathBuf,
-    /// Lifetime, at most until the authority ends: a number with h, d or y
+    /// Lifetime, such as 12h, 90d or 1y; capped at the CA's expiry
     #[arg(long, default_value = "90d", value_name = "TIME")]
     pub valid_for: String,
-    /// Keep running, and renew after half of the lifetime or when the authority changes
+    /// Keep running; renew at half of the lifetime or when the CA changes
     #[arg(long)]
     pub watch: bool,
 }
@@ -80,22 +80,22 @@ pub struct KeepArguments {
 /// A new certificate of a node.
 #[derive(Debug, Args)]
 pub struct IssueArguments {
-    /// The node's name, as node.name in its configuration
+    /// Name of the node, as in its node.name
     #[arg(long, value_name = "NODE")]
     pub name: String,
-    /// IP address or DNS name that the certificate shall carry too, without a port; give it again for each
+    /// Additional IP address or DNS name, without a port (repeatable)
     #[arg(long = "host", value_name = "HOST")]
     pub hosts: Vec<String>,
     /// Location of the authority.
     #[command(flatten)]
     pub place: Directory,
-    /// Directory for the node's two files; that of the authority without it
+    /// Output directory (default: --directory)
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
-    /// Lifetime, at most until the authority ends: a number with h, d or y
+    /// Lifetime, such as 12h, 90d or 1y; capped at the CA's expiry
     #[arg(long, default_value = "1y", value_name = "TIME")]
     pub valid_for: String,
-    /// Replace the files that the node has
+    /// Overwrite the node's existing files
     #[arg(long)]
     pub replace: bool,
     /// Options of every change.
@@ -106,19 +106,19 @@ pub struct IssueArguments {
 /// A new certificate of a user.
 #[derive(Debug, Args)]
 pub struct IssueUserArguments {
-    /// The user's name, as in: causeway user create NAME
+    /// Name of the user, as in causeway user create
     #[arg(long, value_name = "USER")]
     pub name: String,
     /// Location of the authority.
     #[command(flatten)]
     pub place: Directory,
-    /// Directory for the user's two files; the folder users below that of the authority without it
+    /// Output directory (default: the folder users in --directory)
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
-    /// Lifetime, at most until the authority ends: a number with h, d or y
+    /// Lifetime, such as 12h, 90d or 1y; capped at the CA's expiry
     #[arg(long, default_value = "90d", value_name = "TIME")]
     pub valid_for: String,
-    /// Replace the files that the user has
+    /// Overwrite the user's existing files
     #[arg(long)]
     pub replace: bool,
     /// Options of every change.
@@ -132,16 +132,16 @@ pub struct RenewArguments {
     /// Which.
     #[command(flatten)]
     pub which: WhichCertificates,
-    /// Warning period for --all: a number with h, d or y
+    /// With --all: renew certificates that expire within this time
     #[arg(long, default_value = "30d", value_name = "TIME", conflicts_with = "name")]
     pub within: String,
     /// Location of the authority.
     #[command(flatten)]
     pub place: Directory,
-    /// Directory of the nodes' files; that of the authority without it
+    /// Directory of the nodes' files (default: --directory)
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
-    /// Lifetime, at most until the authority ends: a number with h, d or y
+    /// Lifetime, such as 12h, 90d or 1y; capped at the CA's expiry
     #[arg(long, default_value = "1y", value_name = "TIME")]
     pub valid_for: String,
     /// Options of every change.
@@ -153,10 +153,10 @@ pub struct RenewArguments {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct WhichCertificates {
-    /// Renew that of this node, whenever it ends
+    /// Renew this node's certificate, whenever it expires
     #[arg(long, value_name = "NODE")]
     pub name: Option<String>,
-    /// Renew those of all nodes that end soon or have ended
+    /// Renew all node certificates that expire soon or have expired
     #[arg(long)]
     pub all: bool,
 }

@@ -9,112 +9,130 @@ use crate::cli::args::Change;
 /// The nodes of a cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Make this node's empty data directory that of a new cluster; on one node only, before its first run
+    /// Create a new cluster with this node as its first member
+    ///
+    /// Run it on one node only, before its first start. The data directory must be empty.
     Init {
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Found, join or rejoin a cluster, as the data directory and the peers require; for platforms, before every run
+    /// Create, join or rejoin a cluster automatically, as on Kubernetes
+    ///
+    /// Run it before every start. It decides by the data directory and the answers of the peers.
     Form(FormArguments),
-    /// Let this node into a cluster, before its first run; the token comes from CAUSEWAY_JOIN_TOKEN or a file
+    /// Join this node to a cluster, before its first start
+    ///
+    /// Needs a join token from causeway cluster token.
     Join {
-        /// Cluster address of any node
+        /// cluster.advertise address of any node of the cluster
         #[arg(long, alias = "at", value_name = "HOST:PORT")]
         peer: String,
-        /// File that holds the join token
+        /// File with the join token (default: $CAUSEWAY_JOIN_TOKEN)
         #[arg(long, value_name = "FILE")]
         join_token_file: Option<PathBuf>,
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Give this node, which lost its data, a new number in its cluster; what is left of its data is kept aside
+    /// Rejoin the cluster after this node has lost its data
+    ///
+    /// The node gets a new ID. Any remaining data is moved aside.
     Rejoin {
-        /// Cluster address of any node
+        /// cluster.advertise address of any node of the cluster
         #[arg(long, alias = "at", value_name = "HOST:PORT")]
         peer: String,
-        /// File that holds a join token; only for nodes without certificates
+        /// File with a join token; needed only without certificates
         #[arg(long, value_name = "FILE")]
         join_token_file: Option<PathBuf>,
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Write the committed state into a file
+    /// Back up the cluster's committed state to a file
     Backup {
-        /// The file; it must not exist
+        /// File to create; it must not exist
         file: PathBuf,
-        /// Take what the node has applied, which may be old, also when there is no majority
+        /// Back up this node's state without a majority; it may be outdated
         #[arg(long)]
         stale: bool,
     },
-    /// Begin the cluster anew from a backup, with this node only, when no node has its data any more
+    /// Restore a backup into a new cluster of one node
+    ///
+    /// Use it only when no node has its data any more.
     Restore {
-        /// The file that backup wrote
+        /// File from causeway cluster backup
         file: PathBuf,
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// DANGEROUS: begin the cluster anew from what this stopped node holds, when most voters are lost for good
+    /// DANGEROUS: force a new cluster from the data of this stopped node
+    ///
+    /// Use it only when most voters are lost for good. All other nodes are removed, and changes that only they have are
+    /// lost.
     Recover {
-        /// Say so only when no other node of the cluster runs. Those that return are removed and have to rejoin
+        /// Confirm that no other node is running; any that return must rejoin
         #[arg(long)]
         others_are_gone: bool,
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Have this node's name server serve the last known primaries without a majority; only if nobody fails over
+    /// Serve the last known routes from this node without a majority
+    ///
+    /// Its name server then sends clients to the last known primaries. Use it only if you are sure that nobody fails
+    /// over meanwhile.
     ServeRoutes {
-        /// Serve only confirmed primaries again
+        /// Go back to serving only routes that a majority confirms
         #[arg(long)]
         stop: bool,
         /// Configuration file of the node
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Draw a token that lets one more node in, once
+    /// Create a single-use token for one node to join
     Token {
-        /// Role of the node
-        #[arg(long, value_enum, default_value_t = RoleArgument::Voter, value_name = "ROLE")]
+        /// Role of the new node: voter, or learner (replicates, but does not vote)
+        #[arg(long, value_enum, default_value_t = RoleArgument::Voter, value_name = "ROLE", hide_possible_values = true)]
         role: RoleArgument,
-        /// For how many hours it is good
+        /// Lifetime of the token in hours, 1 to 168
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..=168), default_value_t = 1, value_name = "N")]
         valid_hours: u64,
     },
-    /// Every node, what it is and what it runs
+    /// List nodes with their roles, health and load
     Nodes,
-    /// Queues that are moving from one living node to another
+    /// List queues that are being handed over between nodes
     Moves,
-    /// Make a learner a voter
+    /// Promote a learner to a voter
     Promote(NodeChange),
-    /// Make a voter a learner: it keeps its data and its queues
+    /// Demote a voter to a learner; it keeps its data and queues
     Demote(NodeChange),
     /// Move a node's queues to other nodes, before maintenance
     Drain {
         /// The node and how
         #[command(flatten)]
         node: NodeChange,
-        /// Wait until it runs none, or none has left for a minute
+        /// Wait until all queues have moved, or none has moved for a minute
         #[arg(long)]
         wait: bool,
-        /// Give up waiting after so many seconds instead (exit code 7); it is drained all the same
+        /// Timeout for --wait instead; exits with 7, and draining continues
         #[arg(long, value_name = "SECONDS", requires = "wait")]
         timeout_seconds: Option<u64>,
     },
-    /// Give a node queues again
+    /// Let a drained node take queues again
     Undrain(NodeChange),
-    /// Take a node out for good; drain it first
+    /// Remove a node permanently; drain it first
     Remove(NodeChange),
-    /// Seal all secrets with a new key and forget the old one; every node has to be there
+    /// Re-encrypt all secrets with a new key; all nodes must be up
     RotateKey(Change),
-    /// Turn on the new version after all nodes are upgraded; no node can go back afterwards
+    /// Enable the new version's features after all nodes are upgraded
+    ///
+    /// No node can be downgraded afterwards.
     FinishUpgrade(Change),
-    /// Let another voter lead
+    /// Transfer Raft leadership to another voter
     TransferLeader {
-        /// The node; the one that lacks least without it
+        /// New leader (default: the most up-to-date voter)
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
     },
@@ -123,13 +141,13 @@ pub enum ClusterCommand {
 /// The nodes that form a cluster by themselves.
 #[derive(Debug, Args)]
 pub struct FormArguments {
-    /// Cluster addresses of all nodes, each as its cluster.advertise, with commas between
+    /// cluster.advertise addresses of all nodes, separated by commas
     #[arg(long, required = true, value_delimiter = ',', value_name = "HOST:PORT")]
     pub peers: Vec<String>,
-    /// The node that founds the cluster when all peers respond that they have no data; the same on all nodes
+    /// Node that creates the cluster if no peer has data; the same on all nodes
     #[arg(long, value_name = "NODE")]
     pub founder: Option<String>,
-    /// Give up after so many seconds (exit code 7)
+    /// Timeout; exits with 7
     #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
     pub timeout_seconds: u64,
     /// Configuration file of the node
@@ -140,7 +158,7 @@ pub struct FormArguments {
 /// One node.
 #[derive(Debug, Args)]
 pub struct NodeChange {
-    /// The node's name
+    /// Name of the node
     #[arg(value_name = "NODE")]
     pub name: String,
     /// Only show what would be done
@@ -151,8 +169,8 @@ pub struct NodeChange {
 /// Role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum RoleArgument {
-    /// Its word counts for decisions
+    /// Votes in Raft.
     Voter,
-    /// Holds the whole state and copies queues, decides nothing
+    /// Has the whole state and copies queues, but does not vote.
     Learner,
 }

@@ -5,21 +5,23 @@ use clap::Subcommand;
 /// Clusters by a name of yours.
 #[derive(Debug, Subcommand)]
 pub enum ContextCommand {
-    /// Keep what --address, --ca-file, --token-file and the others say under a name, and use it from now on
+    /// Save the connection options as a context, and switch to it
+    ///
+    /// Saves --address, --ca-file, --token-file, --certificate-file and --key-file.
     Set {
-        /// The name
+        /// Name of the context
         name: String,
     },
-    /// Use a cluster from now on
+    /// Switch to a saved context
     Use {
-        /// Its name
+        /// Name of the context
         name: String,
     },
-    /// List them
+    /// List contexts
     List,
-    /// Forget one
+    /// Delete a context
     Delete {
-        /// Its name
+        /// Name of the context
         name: String,
     },
 }

@@ -10,39 +10,46 @@ use crate::cli::parse;
 
 #[derive(Debug, Subcommand)]
 pub enum EventStreamCommand {
-    /// Create an event stream, and start it
+    /// Create an event stream from one source to one target, and start it
+    ///
+    /// Choose the source with --rocketmq, --kafka, --bus, --webhook or --schedule. Configure the target with --type and
+    /// --set.
     Create {
-        /// Its name
+        /// Name of the event stream
         name: String,
-        /// http, destination, dingtalk, feishu, wecom, rocketmq, bus, kafka, postgresql, mysql, elasticsearch,
-        /// rabbitmq, redis or s3
+        /// Type of the target, such as http, kafka or postgresql
+        ///
+        /// One of: http, destination, dingtalk, feishu, wecom, rocketmq, bus, kafka, postgresql, mysql, elasticsearch,
+        /// rabbitmq, redis, s3.
         #[arg(long = "type", value_name = "TYPE")]
         kind: String,
         #[command(flatten)]
         settings: Box<EventStreamArguments>,
     },
-    /// Change an event stream; what is not given stays, and so does its position
+    /// Update an event stream and keep its position
+    ///
+    /// Options that you omit keep their values.
     Update {
-        /// Its name
+        /// Name of the event stream
         name: String,
         #[command(flatten)]
         settings: Box<EventStreamArguments>,
     },
     #[command(flatten)]
     Object(ObjectCommand),
-    /// Stop delivering, and keep the position
+    /// Pause an event stream and keep its position
     Pause(Named),
-    /// Go on from that position
+    /// Resume an event stream where it stopped
     Resume(Named),
-    /// Try the event again at which it has stopped
+    /// Retry the event that stopped an event stream
     Retry(Named),
-    /// Give up the event at which it has stopped, and go on
+    /// Skip the event that stopped an event stream, and continue
     Skip(Named),
 }
 
 #[derive(Debug, Args)]
 pub struct Named {
-    /// Its name
+    /// Name of the event stream
     pub name: String,
     #[command(flatten)]
     pub change: Change,
@@ -50,18 +57,18 @@ pub struct Named {
 
 #[derive(Debug, Args)]
 pub struct EventStreamArguments {
-    /// Take the events of this bus
+    /// Source: the events of this bus
     #[arg(long, value_name = "NAME", group = "origin")]
     pub bus: Option<String>,
     #[command(flatten)]
     pub source: SourceArguments,
-    /// Webhook: the instance at which requests wait until they are delivered
+    /// Webhook: instance that buffers requests until they are delivered
     #[arg(long, value_name = "NAME")]
     pub instance: Option<String>,
-    /// Event pattern; @FILE reads it from a file. Every event without it
+    /// Event pattern, as JSON or @FILE (default: match every event)
     #[arg(long, value_name = "JSON")]
     pub pattern: Option<String>,
-    /// The acknowledgement that events need: confirmed (by slave and disk, as the broker is configured) or stored
+    /// Required acknowledgement: confirmed (SEND_OK) or stored (on the master)
     #[arg(long, value_name = "confirmed|stored", value_parser = parse::word::<Durability>)]
     pub durability: Option<Durability>,
     #[command(flatten)]

@@ -9,57 +9,67 @@ use crate::cli::parse::{self, SecretArgument};
 /// ClientPool.
 #[derive(Debug, Subcommand)]
 pub enum InstanceCommand {
-    /// Register an instance
+    /// Register a RocketMQ cluster as an instance
     Add(Box<AddInstance>),
     /// List instances
     List,
-    /// Show an instance
+    /// Show the settings of an instance
     Show {
-        /// Its name
+        /// Name of the instance
         name: String,
     },
-    /// Try an instance: who answers, what is permitted, versions, limits and clocks
+    /// Test connectivity, permissions, versions, limits and clocks
     Test {
-        /// Its name
+        /// Name of the instance
         name: String,
-        /// Try reading on this topic; on any without it
+        /// Topic to test reading on (default: any topic)
         #[arg(long)]
         topic: Option<String>,
-        /// Also store three small messages in that topic, and read them back
+        /// Also send three small messages to that topic and read them back
         #[arg(long, requires = "topic")]
         round_trip: bool,
     },
-    /// Find out what an address is that you were given, and what copies through it would keep
+    /// Identify the server at an address, before you register it
+    ///
+    /// Also shows which message fields copies through it would keep.
     Probe {
-        /// The address
+        /// Address to probe
         #[arg(value_name = "HOST:PORT")]
         server: String,
         /// Network paths to it.
         #[command(flatten)]
         connection: Box<ConnectionOptions>,
     },
-    /// Change an instance: only what is given changes, and its streams reconnect
+    /// Update the addresses, credentials or network of an instance
+    ///
+    /// Options that you omit keep their values. Its streams reconnect.
     #[command(alias = "change")]
     Update(Box<ChangeInstance>),
-    /// Record the new name of a broker: its queues continue where they stopped
+    /// Record that a broker was renamed, so that its queues resume
     RenameBroker(RenameBroker),
-    /// Accept the present store of a broker that was not recognised
+    /// Accept an unrecognised broker or a replaced store as new
+    ///
+    /// Its queues are copied from each stream's start position. If the broker was only renamed, use rename-broker
+    /// instead.
     AcceptBroker(AcceptBroker),
-    /// Replace a lost instance in all links: the new one gets the messages and group offsets
+    /// Replace a lost instance in all links
+    ///
+    /// The new instance is filled with the messages and consumer offsets. If the lost instance is a primary, fail over
+    /// first.
     Replace {
-        /// The lost instance
+        /// Name of the lost instance
         name: String,
-        /// The registered instance that takes its place
+        /// Registered instance that replaces it
         #[arg(long, value_name = "INSTANCE")]
         with: String,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Remove an instance that no stream uses
+    /// Delete an unused instance from Causeway; its data stays
     #[command(alias = "remove")]
     Delete {
-        /// Its name
+        /// Name of the instance
         name: String,
         /// Options of every change.
         #[command(flatten)]
@@ -70,27 +80,27 @@ pub enum InstanceCommand {
 /// A new instance.
 #[derive(Debug, Args)]
 pub struct AddInstance {
-    /// Its name in Causeway
+    /// Name of the instance in Causeway
     pub name: String,
-    /// Its kind: rocketmq (4.4 or later)
+    /// Kind of instance: rocketmq (4.4 or later)
     #[arg(long, value_enum, default_value_t = Kind::Rocketmq, hide_possible_values = true)]
     pub kind: Kind,
-    /// The label of the region that it stands in
+    /// Region of the instance, such as cn-qingdao
     #[arg(long)]
     pub region: String,
-    /// Name server as HOST:PORT; give it again for each
+    /// Address of a name server or proxy (repeatable)
     #[arg(long = "name-server", required_unless_present = "alibaba_instance", value_name = "HOST:PORT")]
     pub name_servers: Vec<String>,
-    /// Protocol of --name-server: remoting, or grpc for the gRPC port of proxies
+    /// Protocol of --name-server: remoting, or grpc for a proxy's gRPC port
     #[arg(long, value_enum, default_value_t = ServerProtocol::Remoting, hide_possible_values = true)]
     pub protocol: ServerProtocol,
-    /// Name server for what administrators ask, where --name-server is a proxy; give it again for each
+    /// Name server for admin requests, if --name-server is a proxy (repeatable)
     #[arg(long = "admin-name-server", alias = "administration", value_name = "HOST:PORT")]
     pub admin_name_servers: Vec<String>,
-    /// The RocketMQ cluster, where the name servers know several
+    /// RocketMQ cluster name, if the name servers serve several
     #[arg(long)]
     pub cluster: Option<String>,
-    /// 16 hexadecimal digits by which copies name this cluster; drawn at random without it
+    /// ID of this cluster in copies, as 16 hex digits (default: random)
     #[arg(long)]
     pub identity: Option<String>,
     /// Options for a hosted instance.
@@ -107,19 +117,19 @@ pub struct AddInstance {
 /// Names at an instance that serves only producers and consumers.
 #[derive(Debug, Args)]
 pub struct HostedOptions {
-    /// Id of an instance of Alibaba Cloud, whose API then finds its endpoint, topics and groups
+    /// Alibaba Cloud instance ID, to look up its endpoint, topics and groups
     #[arg(long, value_name = "ID")]
     pub alibaba_instance: Option<String>,
-    /// Address of that API, if it is not the public one of --region
+    /// Alibaba Cloud API endpoint (default: the public one of --region)
     #[arg(long, value_name = "URL", requires = "alibaba_instance")]
     pub alibaba_endpoint: Option<String>,
-    /// For a hosted instance: a consumer group that you have created there for Causeway alone
+    /// Hosted instance: consumer group that you created for Causeway alone
     #[arg(long, value_name = "GROUP")]
     pub own_group: Option<String>,
-    /// Name a topic of a hosted instance for links and migrations; give it again for each
+    /// Hosted instance: topic that links and migrations may use (repeatable)
     #[arg(long = "topic", value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Name a consumer group of a hosted instance, with a topic or for all; give it again for each
+    /// Hosted instance: consumer group, for one topic or all (repeatable)
     #[arg(long = "group", value_name = "GROUP[:TOPIC]")]
     pub groups: Vec<String>,
 }
@@ -149,32 +159,35 @@ impl HostedOptions {
 /// Network path from nodes to a RocketMQ server.
 #[derive(Debug, Args)]
 pub struct ConnectionOptions {
-    /// Location of the access key (or user name): env:NAME, file:/path (both on the node) or stdin
+    /// Access key or user name: env:NAME, file:/path or stdin
+    ///
+    /// Variables and files are read on the node.
     #[arg(long, value_parser = parse::secret, requires = "secret", value_name = "WHERE")]
     pub access_key: Option<SecretArgument>,
-    /// Location of the secret key: env:NAME, file:/path (both on the node) or stdin
+    /// Secret key or password: env:NAME, file:/path or stdin
     #[arg(long, value_parser = parse::secret, requires = "access_key", value_name = "WHERE")]
     pub secret: Option<SecretArgument>,
-    /// Location of the security token of temporary credentials
+    /// Token of temporary credentials: env:NAME, file:/path or stdin
     #[arg(long, value_parser = parse::secret, requires = "access_key", value_name = "WHERE")]
     pub security_token: Option<SecretArgument>,
-    /// Provider that gives all three and renews them: env:NAME, file:/path, command:/path or http://HOST/path, each of
-    /// the node
+    /// Provider that supplies and renews key, secret and token
+    ///
+    /// One of env:NAME, file:/path, command:/path or http://HOST/path, resolved on the node.
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
-    /// PEM file (on the node) of the brokers' certificates or of their authorities; turns TLS on
+    /// CA or broker certificates (PEM file on the node); enables TLS
     #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
     pub tls_ca_file: Option<String>,
-    /// PEM file (on the node) of the node's certificate chain
+    /// Client certificate chain for mutual TLS (PEM file on the node)
     #[arg(long, value_name = "FILE", requires_all = ["tls_key_file", "tls_ca_file"])]
     pub tls_certificate_file: Option<String>,
-    /// PEM file (on the node) of the key of that certificate
+    /// Private key of the client certificate (PEM file on the node)
     #[arg(long, value_name = "FILE", requires = "tls_certificate_file")]
     pub tls_key_file: Option<String>,
-    /// The name to expect in the brokers' certificates
+    /// Server name to verify in the brokers' certificates
     #[arg(long, value_name = "NAME", requires = "tls_ca_file")]
     pub tls_server_name: Option<String>,
-    /// The network that it is reached by; see: causeway network add
+    /// Network to connect through; see causeway network add
     #[arg(long, value_name = "NETWORK")]
     pub network: Option<String>,
 }
@@ -182,64 +195,67 @@ pub struct ConnectionOptions {
 /// Changes of an instance.
 #[derive(Debug, Args)]
 pub struct ChangeInstance {
-    /// Its name in Causeway
+    /// Name of the instance in Causeway
     pub name: String,
-    /// The label of the region that it stands in
+    /// Region of the instance, such as cn-qingdao
     #[arg(long)]
     pub region: Option<String>,
-    /// Name server as HOST:PORT, in place of all that there are; give it again for each
+    /// Replace the name servers (repeatable)
     #[arg(long = "name-server", value_name = "HOST:PORT")]
     pub name_servers: Vec<String>,
-    /// Name server for what administrators ask, in place of all that there are; give it again for each
+    /// Replace the admin name servers (repeatable)
     #[arg(long = "admin-name-server", alias = "administration", value_name = "HOST:PORT")]
     pub admin_name_servers: Vec<String>,
-    /// Ask --name-server for everything again
+    /// Send admin requests to --name-server again
     #[arg(long, alias = "no-administration", conflicts_with = "admin_name_servers")]
     pub no_admin_name_server: bool,
-    /// The RocketMQ cluster, where the name servers know several; '' where they know one again
+    /// RocketMQ cluster name, if the name servers serve several; '' clears it
     #[arg(long)]
     pub cluster: Option<String>,
     /// Options for a hosted instance.
     #[command(flatten)]
     pub hosted: HostedOptions,
-    /// Stop naming a topic or a group of a hosted instance; give it again for each
+    /// Hosted instance: forget a topic or group (repeatable)
     #[arg(long, value_name = "NAME")]
     pub forget: Vec<String>,
-    /// Use the rights of an administrator again, and forget all names
+    /// Treat it as self-managed again, and forget its named topics and groups
     #[arg(long, conflicts_with_all = ["alibaba_instance", "own_group", "topics", "groups", "forget"])]
     pub not_hosted: bool,
-    /// Location of the access key (or user name): env:NAME, file:/path (both on the node) or stdin
+    /// Access key or user name: env:NAME, file:/path or stdin
+    ///
+    /// Variables and files are read on the node.
     #[arg(long, value_parser = parse::secret, value_name = "WHERE")]
     pub access_key: Option<SecretArgument>,
-    /// Location of the secret key: env:NAME, file:/path (both on the node) or stdin
+    /// Secret key or password: env:NAME, file:/path or stdin
     #[arg(long, value_parser = parse::secret, value_name = "WHERE")]
     pub secret: Option<SecretArgument>,
-    /// Location of the security token of temporary credentials
+    /// Token of temporary credentials: env:NAME, file:/path or stdin
     #[arg(long, value_parser = parse::secret, value_name = "WHERE")]
     pub security_token: Option<SecretArgument>,
-    /// Provider that gives all three and renews them: env:NAME, file:/path, command:/path or http://HOST/path, each of
-    /// the node
+    /// Provider that supplies and renews key, secret and token
+    ///
+    /// One of env:NAME, file:/path, command:/path or http://HOST/path, resolved on the node.
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
-    /// PEM file (on the node) of the brokers' certificates or of their authorities; turns TLS on
+    /// CA or broker certificates (PEM file on the node); enables TLS
     #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
     pub tls_ca_file: Option<String>,
-    /// PEM file (on the node) of the node's certificate chain
+    /// Client certificate chain for mutual TLS (PEM file on the node)
     #[arg(long, value_name = "FILE")]
     pub tls_certificate_file: Option<String>,
-    /// PEM file (on the node) of the key of that certificate
+    /// Private key of the client certificate (PEM file on the node)
     #[arg(long, value_name = "FILE")]
     pub tls_key_file: Option<String>,
-    /// The name to expect in the brokers' certificates
+    /// Server name to verify in the brokers' certificates
     #[arg(long, value_name = "NAME")]
     pub tls_server_name: Option<String>,
-    /// Connect without TLS again
+    /// Disable TLS
     #[arg(long, conflicts_with_all = ["tls_ca_file", "tls_certificate_file", "tls_key_file", "tls_server_name"])]
     pub no_tls: bool,
-    /// The network that it is reached by from now on
+    /// Network to connect through; see causeway network add
     #[arg(long, value_name = "NETWORK")]
     pub network: Option<String>,
-    /// Reach it as the nodes' machines do again, by no network
+    /// Connect directly, without a network
     #[arg(long, conflicts_with = "network")]
     pub no_network: bool,
     /// Options of every change.

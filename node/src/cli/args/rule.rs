@@ -13,7 +13,9 @@ const MESSAGE: &str = "Message";
 /// Rules.
 #[derive(Debug, Subcommand)]
 pub enum RuleCommand {
-    /// Try rules on one message: see why it is kept or left out, and what would be copied
+    /// Test filters and a transform on one message or event
+    ///
+    /// Shows why it matches or not, and what would be copied. Needs no node.
     Test(Box<RuleTestArguments>),
     #[command(flatten)]
     OfBus(BusRuleCommand),
@@ -21,32 +23,36 @@ pub enum RuleCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum BusRuleCommand {
-    /// Create a rule on a bus
+    /// Create a rule that selects events of a bus
     #[command(alias = "add")]
     Create {
-        /// BUS/NAME
+        /// Rule, as BUS/NAME
         name: String,
         #[command(flatten)]
         settings: BusRuleArguments,
     },
-    /// Change a rule of a bus; a new pattern counts for every event that its targets have yet to read
+    /// Update a rule
+    ///
+    /// A new pattern applies to all events that its targets have not read yet.
     #[command(alias = "change")]
     Update {
-        /// BUS/NAME
+        /// Rule, as BUS/NAME
         name: String,
         #[command(flatten)]
         settings: BusRuleArguments,
     },
-    /// Let a rule deliver again: what waited when it was disabled, and new events
+    /// Enable a rule
+    ///
+    /// It delivers the backlog from before it was disabled, and new events.
     Enable {
-        /// BUS/NAME
+        /// Rule, as BUS/NAME
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Stop the deliveries of a rule; it never delivers the events that arrive meanwhile
+    /// Disable a rule; events that arrive meanwhile are not delivered
     Disable {
-        /// BUS/NAME
+        /// Rule, as BUS/NAME
         name: String,
         #[command(flatten)]
         change: Change,
@@ -57,10 +63,10 @@ pub enum BusRuleCommand {
 
 #[derive(Debug, Args)]
 pub struct BusRuleArguments {
-    /// Event pattern, as '{"source":["shop"]}'; @FILE reads it from a file. A new rule without it matches every event
+    /// Event pattern, as JSON or @FILE (default: match every event)
     #[arg(long, value_name = "JSON")]
     pub pattern: Option<String>,
-    /// Its description
+    /// Description of the rule
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
     #[command(flatten)]
@@ -73,28 +79,28 @@ pub struct RuleTestArguments {
     /// The rules.
     #[command(flatten)]
     pub rules: RuleOptions,
-    /// File with the JSON of a CloudEvent to try them on, - for standard input; instead of a message
+    /// Test this CloudEvent (JSON) instead of a message; - for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["message_tag", "message_keys", "properties", "body", "body_format", "topic", "instance", "region"])]
     pub event: Option<String>,
-    /// The message's tag
+    /// Tag of the message
     #[arg(long, value_name = "TAG", help_heading = MESSAGE)]
     pub message_tag: Option<String>,
-    /// The message's keys
+    /// Keys of the message
     #[arg(long, value_name = "KEYS", help_heading = MESSAGE)]
     pub message_keys: Option<String>,
-    /// A property of the message; repeatable
+    /// Property of the message (repeatable)
     #[arg(long = "property", value_name = "NAME=VALUE", value_parser = parse::pair, help_heading = MESSAGE)]
     pub properties: Vec<(String, String)>,
-    /// Its body; @FILE reads it from a file, whatever that holds
+    /// Body of the message, or @FILE
     #[arg(long, value_name = "TEXT", help_heading = MESSAGE, allow_hyphen_values = true)]
     pub body: Option<String>,
-    /// Its topic
+    /// Topic of the message
     #[arg(long, value_name = "TOPIC", help_heading = MESSAGE)]
     pub topic: Option<String>,
-    /// Name of the instance that it comes from
+    /// Name of the source instance
     #[arg(long, value_name = "NAME", help_heading = MESSAGE)]
     pub instance: Option<String>,
-    /// Region label of that instance
+    /// Region of the source instance
     #[arg(long, value_name = "REGION", help_heading = MESSAGE)]
     pub region: Option<String>,
 }

@@ -12,59 +12,74 @@ use crate::cli::parse;
 /// Sites.
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
-    /// Create a site: links that are switched together, in stages
+    /// Group links into a site, to switch them together in stages
     Create(SiteArguments),
-    /// Change the stages or homes of a site; what is not given stays as it is
+    /// Update the stages or home instances of a site
+    ///
+    /// Options that you omit keep their values.
     Update(SiteArguments),
     /// List sites
     List,
-    /// Show a site with the progress or summary of its last operation
+    /// Show a site and the progress or result of its last operation
     Show {
-        /// The site
+        /// Name of the site
         name: String,
     },
-    /// Check whether all standbys are ready to take over, with RPO and RTO; exit code 1 if one is not
+    /// Check that all standbys are ready to take over, and show RPO and RTO
+    ///
+    /// Exits with 1 if one is not ready.
     Readiness {
-        /// The site
+        /// Name of the site
         name: String,
     },
-    /// Move the producers of all links away from the site without loss, stage by stage
+    /// Switch all links away from their home instances, without loss
+    ///
+    /// Runs a switchover of each link, stage by stage. Run it with --dry-run first.
     Switchover(SiteSwitchover),
-    /// Move the producers of all links back to the site without loss, stage by stage
+    /// Switch all links back to their home instances, without loss
     Return(SiteSwitchover),
-    /// Open the standbys of all links for producers because the site is lost, stage by stage
+    /// Fail over all links because their home instances are lost
+    ///
+    /// Opens the standbys for producers, stage by stage. Messages that were not copied yet are stranded on the old
+    /// primaries.
     Failover {
-        /// Fail over to the site, because the other instances are lost
+        /// Fail over to the home instances, because the others are lost
         #[arg(long)]
         to_home: bool,
-        /// Also where the instance that is left still answers; what was not copied from it yet is missing
+        /// Fail over despite problems, such as a primary that still responds
+        ///
+        /// --dry-run lists the problems. Messages that were not copied yet are stranded.
         #[arg(long)]
         force: bool,
-        /// Longest wait for the links of a stage before the next one starts, in seconds
+        /// Maximum wait for one stage before the next one starts
         #[arg(long, default_value_t = USUAL_STAGE_SECONDS, value_name = "SECONDS")]
         stage_seconds: u32,
         /// Options of every operation.
         #[command(flatten)]
         options: MoveOptions,
     },
-    /// Apply a saved plan; refused if the site or a link has changed since
+    /// Run a plan that was saved with --save-plan
+    ///
+    /// Refused if the site or one of its links has changed since.
     Apply {
-        /// File that --save-plan wrote
+        /// File of the saved plan
         file: PathBuf,
         /// Options of a change that is followed.
         #[command(flatten)]
         followed: Followed,
     },
-    /// Show the progress of an operation until it ends; exit code 1 if a link is blocked or was cancelled
+    /// Show the progress of an operation until it ends
+    ///
+    /// Exits with 1 if a link is blocked or was cancelled.
     Wait {
-        /// The site
+        /// Name of the site
         name: String,
     },
-    /// Start blocked links again
+    /// Retry the blocked links of an operation
     Retry {
-        /// The site
+        /// Name of the site
         name: String,
-        /// Only this link; repeatable. Without it, all blocked links
+        /// Only this link (repeatable; default: all blocked links)
         #[arg(long = "link", value_name = "LINK")]
         links: Vec<String>,
         /// Accepted risks.
@@ -74,43 +89,45 @@ pub enum SiteCommand {
         #[command(flatten)]
         followed: Followed,
     },
-    /// Leave links out of the operation, so that it continues without them
+    /// Skip links, so that the operation continues without them
     Skip {
-        /// The site
+        /// Name of the site
         name: String,
-        /// Only this link; repeatable. Without it, all blocked links
+        /// Only this link (repeatable; default: all blocked links)
         #[arg(long = "link", value_name = "LINK")]
         links: Vec<String>,
         /// Options of a change that is followed.
         #[command(flatten)]
         followed: Followed,
     },
-    /// Start no more links, and take back switchovers that have not opened yet; links that have moved stay
+    /// Abort an operation; links that have switched stay switched
+    ///
+    /// Starts no more links, and rolls back switchovers that have not opened their standby yet.
     Abort {
-        /// The site
+        /// Name of the site
         name: String,
         /// Options of a change that is followed.
         #[command(flatten)]
         followed: Followed,
     },
-    /// Show the messages that a failover left behind, for all links
+    /// List or copy messages stranded on the old primaries
     #[command(alias = "divergence")]
     Stranded {
-        /// The site
+        /// Name of the site
         name: String,
-        /// Copy them: they arrive late
+        /// Copy them to the new primaries, where they arrive after newer messages
         #[arg(long)]
         copy: bool,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Run drills of consumer groups in all links; nothing real is touched
+    /// Test consumers at all standbys with test groups, without switching
     #[command(subcommand)]
     Drill(SiteDrillCommand),
-    /// Remove a site; its links stay
+    /// Delete a site; its links stay
     Delete {
-        /// The site
+        /// Name of the site
         name: String,
         /// Options of every change.
         #[command(flatten)]
@@ -121,12 +138,12 @@ pub enum SiteCommand {
 /// A new or changed site.
 #[derive(Debug, Args)]
 pub struct SiteArguments {
-    /// The site
+    /// Name of the site
     pub name: String,
-    /// Links that move at the same time, separated by commas; repeat it for each stage, in their order
+    /// Links of one stage, separated by commas (repeat for each stage, in order)
     #[arg(long = "stage", value_name = "LINKS")]
     pub stages: Vec<String>,
-    /// The instance of a link that is at the site, if it is not the link's source; repeatable
+    /// Home instance of a link (repeatable; default: the link's source)
     #[arg(long = "home", value_name = "LINK=INSTANCE", value_parser = parse::pair)]
     pub homes: Vec<(String, String)>,
     /// Options of every change.
@@ -137,12 +154,15 @@ pub struct SiteArguments {
 /// A switchover of a site.
 #[derive(Debug, Args)]
 pub struct SiteSwitchover {
-    /// Time for which producers may use old routes, in seconds: twice the time after which clients ask
-    /// for routes; by default 0 if all clients follow, otherwise 60
+    /// Time to wait for producers' cached routes to expire
+    ///
+    /// Use twice the clients' route refresh interval. Default: 0 if all clients follow the link without a restart,
+    /// otherwise 60.
     #[arg(long, value_name = "SECONDS")]
     pub route_seconds: Option<u32>,
-    /// Reopen the primary if the standby is not open after this time; by default 120, plus twice
-    /// --route-seconds, plus 1 for every 5 topics
+    /// Abort and reopen the primary if the standby is not open by then
+    ///
+    /// Default: 120, plus twice --route-seconds, plus 1 for every 5 topics.
     #[arg(long, value_name = "SECONDS")]
     pub deadline_seconds: Option<u32>,
     /// Options of every operation.
@@ -156,12 +176,12 @@ pub struct SiteSwitchover {
 /// Options of every operation of a site.
 #[derive(Debug, Args)]
 pub struct MoveOptions {
-    /// The site
+    /// Name of the site
     pub name: String,
-    /// Leave this link out; repeatable
+    /// Skip this link (repeatable)
     #[arg(long, value_name = "LINK")]
     pub skip: Vec<String>,
-    /// Move nothing, and write the plan to a new file for: causeway site apply
+    /// Save the plan to a new file for causeway site apply; switch nothing
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     pub save_plan: Option<PathBuf>,
     /// Options of a change that is followed.
@@ -172,7 +192,7 @@ pub struct MoveOptions {
 /// Options of a change whose progress is shown.
 #[derive(Debug, Args)]
 pub struct Followed {
-    /// Do not stay to show how far it is
+    /// Return at once instead of showing the progress
     #[arg(long)]
     pub no_wait: bool,
     /// Options of every change.
@@ -183,27 +203,30 @@ pub struct Followed {
 /// Drills of a site.
 #[derive(Debug, Subcommand)]
 pub enum SiteDrillCommand {
-    /// Create groups at the other instance that stand where the real ones would go on now, called DRILL-GROUP
+    /// Create test groups at the replicated offsets
+    ///
+    /// Each is named DRILL-GROUP. Run a copy of the application with that group at the standby. The real groups are not
+    /// changed.
     Start {
-        /// The site
+        /// Name of the site
         name: String,
-        /// The real group; repeatable. Without it, all groups whose offsets the links replicate
+        /// Consumer group to test (repeatable; default: all synced groups)
         #[arg(long = "group", value_name = "GROUP")]
         groups: Vec<String>,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Show how far the consumers of a drill are
+    /// Show the progress of the test groups
     Show {
-        /// The site
+        /// Name of the site
         name: String,
     },
-    /// Remove the groups of all drills of a site, with their offsets, retries and dead letters
+    /// Delete all test groups, with their offsets, retries and dead letters
     End {
-        /// The site
+        /// Name of the site
         name: String,
-        /// Also where consumers are still connected
+        /// Delete them even if consumers are still connected
         #[arg(long)]
         force: bool,
         /// Options of every change.

@@ -23,62 +23,70 @@ const DELIVERY: &str = "Delivery";
 /// Streams.
 #[derive(Debug, Subcommand)]
 pub enum StreamCommand {
-    /// Create a stream; it starts at once
+    /// Create a stream that copies one topic to another, and start it
+    ///
+    /// To replicate a whole instance with its consumer offsets, use causeway link create.
     Create(Box<CreateStreamArguments>),
-    /// Change the rules and options of a stream; what is not given stays as it is
+    /// Update the filters, transform and options of a stream
+    ///
+    /// Options that you omit keep their values.
     Update(Box<UpdateStreamArguments>),
     /// List streams
     List {
-        /// Only those with this label; repeatable
+        /// Only streams with this label (repeatable)
         #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse::pair)]
         labels: Vec<(String, String)>,
     },
-    /// Show a stream
+    /// Show the state, lag and settings of a stream
     Show {
-        /// Its name
+        /// Name of the stream
         name: String,
     },
-    /// Show the rules that a stream has and had, and from where on each queue is copied by them
+    /// Show each version of the rules, and the offsets from which it applies
     #[command(alias = "history")]
     RuleHistory {
-        /// Its name
+        /// Name of the stream
         name: String,
     },
-    /// Try rules on messages that the source holds now; changes nothing
+    /// Preview filters and a transform on real messages; copies nothing
     Preview(Box<PreviewArguments>),
-    /// Compare the last messages of each source queue with their copies, or all; fails where something is wrong
+    /// Compare the latest messages, or all, with their copies
+    ///
+    /// Exits with 1 if it finds a difference.
     Verify {
-        /// The stream
+        /// Name of the stream
         name: String,
-        /// Number of messages of each queue, at most 10000
+        /// Messages to compare in each queue, at most 10000
         #[arg(long, default_value_t = 1000, value_name = "NUMBER")]
         messages: u32,
-        /// Everything that both ends hold; the result is written into the audit trail
+        /// Compare all messages, and record the result in the audit trail
         #[arg(long, conflicts_with = "messages")]
         full: bool,
         /// Options of a full comparison.
         #[command(flatten)]
         whole: WholeOptions,
     },
-    /// Show messages that could not be copied: parked ones and dead letters
+    /// List dead letters and parked messages that could not be copied
     #[command(alias = "failures")]
     DeadLetters {
-        /// The stream
+        /// Name of the stream
         name: String,
     },
-    /// Try messages again that could not be copied, by the stream's present rules
+    /// Retry dead letters and parked messages with the current rules
     Replay {
-        /// The stream
+        /// Name of the stream
         name: String,
-        /// Take those off the list that still cannot be copied; dead letters stay in their topic
+        /// Discard entries that fail again; dead letters stay in their topic
         #[arg(long = "discard-failing", alias = "give-up-failing")]
         give_up_failing: bool,
     },
-    /// Give up source queues that have ended; asks if messages were not copied
+    /// Stop copying source queues that no longer exist
+    ///
+    /// Asks first if messages were not copied.
     RetireQueues(RetireQueuesArguments),
-    /// Stop copying and keep everything
+    /// Pause a stream and keep its offsets
     Pause {
-        /// Its name
+        /// Name of the stream
         name: String,
         /// Options of every change.
         #[command(flatten)]
@@ -87,9 +95,9 @@ pub enum StreamCommand {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Go on copying where it stopped
+    /// Resume a stream where it stopped
     Resume {
-        /// Its name
+        /// Name of the stream
         name: String,
         /// Options of every change.
         #[command(flatten)]
@@ -98,9 +106,9 @@ pub enum StreamCommand {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Remove a stream; nothing changes at either instance
+    /// Delete a stream; topics and messages stay
     Delete {
-        /// Its name
+        /// Name of the stream
         name: String,
         /// Options of every change.
         #[command(flatten)]
@@ -109,16 +117,18 @@ pub enum StreamCommand {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Decide about queues that are stopped by a fault
+    /// Retry, skip or restart queues that a fault has stopped
+    ///
+    /// causeway stream show names the fault and its choices.
     Resolve(ResolveArguments),
 }
 
 /// Source queues to give up.
 #[derive(Debug, Args)]
 pub struct RetireQueuesArguments {
-    /// The stream
+    /// Name of the stream
     pub name: String,
-    /// A queue that will not come back, even if it has not ended; repeatable
+    /// Retire this queue even if it is not known to be gone (repeatable)
     #[arg(long = "queue", value_parser = parse::partition, value_name = "BROKER/QUEUE")]
     pub queues: Vec<QueuePart>,
     /// Do not ask, even if messages were not copied
@@ -132,10 +142,10 @@ pub struct RetireQueuesArguments {
 /// Options of a full comparison.
 #[derive(Debug, Clone, Args)]
 pub struct WholeOptions {
-    /// Keep the report of everything in this file, which must not exist yet
+    /// Save the report of a full comparison to a new file
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Compare at most so many messages a second where everything is compared
+    /// Rate limit of a full comparison
     #[arg(long, default_value_t = 5000, value_name = "MESSAGES", value_parser = clap::value_parser!(u32).range(1..))]
     pub messages_per_second: u32,
 }
@@ -143,19 +153,23 @@ pub struct WholeOptions {
 /// A new stream.
 #[derive(Debug, Args)]
 pub struct CreateStreamArguments {
-    /// Its name
+    /// Name of the stream
     pub name: String,
-    /// Source
+    /// Source topic
     #[arg(long, value_parser = parse::endpoint, value_name = "INSTANCE/TOPIC")]
     pub from: PlaceSettings,
-    /// Target; the topic is created where it does not exist
+    /// Target topic; created if missing
     #[arg(long, value_parser = parse::endpoint, value_name = "INSTANCE/TOPIC")]
     pub to: PlaceSettings,
-    /// Start position: earliest, latest, a time as 2026-11-20T08:00:00Z, timestamp:MS or offset:N
+    /// Where to start: earliest, latest, a time, timestamp:MS or offset:N
+    ///
+    /// Write a time as 2026-11-20T08:00:00Z.
     #[arg(long, value_parser = parse::start_argument, default_value = "latest", value_name = "POSITION")]
     pub start: StartArgument,
-    /// Which target queue takes a message: same-queue (all order is kept), sharding-key (messages with one key keep
-    /// theirs) or round-robin (none do). The last two read each source queue once for each target queue
+    /// Queue mapping: same-queue, sharding-key or round-robin
+    ///
+    /// same-queue keeps the order of each queue, sharding-key that of each key, and round-robin none. The last two read
+    /// each source queue once for each target queue.
     #[arg(long, value_parser = parse::word::<QueueMapping>, default_value = "same-queue", value_name = "HOW")]
     pub mapping: QueueMapping,
     /// Its state.
@@ -172,7 +186,7 @@ pub struct CreateStreamArguments {
 /// A change of a stream.
 #[derive(Debug, Args)]
 pub struct UpdateStreamArguments {
-    /// Its name
+    /// Name of the stream
     pub name: String,
     /// Its state.
     #[command(flatten)]
@@ -185,25 +199,25 @@ pub struct UpdateStreamArguments {
 /// Rules, and which messages they are tried on.
 #[derive(Debug, Args)]
 pub struct PreviewArguments {
-    /// A stream whose rules are tried, with what is typed here in place of what it has
+    /// Stream to preview; options given here override its rules
     #[arg(required_unless_present = "from")]
     pub name: Option<String>,
-    /// Or where messages come from
+    /// Source topic, instead of a stream
     #[arg(long, value_parser = parse::endpoint, value_name = "INSTANCE/TOPIC", conflicts_with = "name")]
     pub from: Option<PlaceSettings>,
-    /// And where copies would go, to see which messages came from there
+    /// Target topic, to detect messages that came from there
     #[arg(long, value_parser = parse::endpoint, value_name = "INSTANCE/TOPIC", requires = "from")]
     pub to: Option<PlaceSettings>,
-    /// Number of messages: the newest, or the first of a time
+    /// Number of messages: the newest, or the first after --since
     #[arg(long, default_value_t = 10, value_name = "MESSAGES")]
     pub last: usize,
-    /// The first that were stored since then, as 2026-11-20T08:00:00Z
+    /// Only messages stored from this time on, such as 2026-11-20T08:00:00Z
     #[arg(long, value_parser = parse::time, value_name = "TIME")]
     pub since: Option<Timestamp>,
-    /// And before then
+    /// Only messages stored before this time
     #[arg(long, value_parser = parse::time, value_name = "TIME")]
     pub until: Option<Timestamp>,
-    /// Show each message beside what would be copied
+    /// Show each message next to its copy
     #[arg(long)]
     pub full: bool,
     /// The rules.
@@ -231,7 +245,7 @@ pub struct AboutOptions {
     /// Description of the stream
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
-    /// Something to find streams by; repeatable. An empty value takes the label away
+    /// Set a label; an empty value deletes it (repeatable)
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse::pair)]
     pub labels: Vec<(String, String)>,
 }
@@ -239,21 +253,23 @@ pub struct AboutOptions {
 /// The rules of a stream.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct RuleOptions {
-    /// Which messages: *, or tags joined by ||
+    /// Tag filter: *, or tags joined by ||
     #[arg(long, value_name = "EXPRESSION", help_heading = RULES)]
     pub tag: Option<String>,
-    /// And of those, the ones for which this is true: amount > 100.0 AND region = 'cn-hangzhou'; @FILE reads it from a
-    /// file; '' for all
+    /// SQL92 filter on properties, or @FILE; '' clears it
+    ///
+    /// Applies after --tag. For example: amount > 100.0 AND region = 'cn-hangzhou'
     #[arg(long, value_name = "EXPRESSION", help_heading = RULES, allow_hyphen_values = true)]
     pub sql: Option<String>,
-    /// And of those, the ones that match this event pattern, as JSON; @FILE reads it from a file; '' for all
+    /// Event pattern that messages must also match, as JSON or @FILE; '' clears it
     #[arg(long, value_name = "JSON", help_heading = RULES)]
     pub pattern: Option<String>,
-    /// Transform, as {"body":{"form":"JSONPATH","value":"$.data.body.order"}}; @FILE reads it from a file;
-    /// '' for nothing. It takes the place of the whole transform
+    /// Transform, as JSON or @FILE; '' clears it
+    ///
+    /// Replaces the whole transform. For example: {"body": {"form": "JSONPATH", "value": "$.data.body.order"} }
     #[arg(long, value_name = "JSON", help_heading = RULES)]
     pub transform: Option<String>,
-    /// Format of the body for pattern and transform: text, as usual, json (its fields) or binary (base64)
+    /// How patterns and transforms read the body: text (default), json or binary (base64)
     #[arg(long, value_parser = parse::word::<BodyFormat>, value_name = "FORMAT", help_heading = RULES)]
     pub body_format: Option<BodyFormat>,
 }
@@ -261,64 +277,72 @@ pub struct RuleOptions {
 /// Delivery options of a stream, and the handling of messages that cannot be copied.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct DeliveryOptions {
-    /// Delivery guarantee: effectively-once, or at-least-once, which has to be accepted where
-    /// an instance is reached by gRPC (new streams: effectively-once)
+    /// Delivery guarantee: effectively-once (default) or at-least-once
+    ///
+    /// An instance that is reached by gRPC needs at-least-once.
     #[arg(long, value_parser = parse::word::<Guarantee>, value_name = "WHICH", help_heading = DELIVERY)]
     pub guarantee: Option<Guarantee>,
-    /// Born timestamps of copies: carried (a batch has that of its first message) or exact (each copy its own; slower)
-    /// (new streams: carried)
+    /// Born timestamp of copies: carried (default) or exact
+    ///
+    /// carried gives a batch the timestamp of its first message. exact keeps each message's own, and is slower.
     #[arg(long, value_parser = parse::word::<BornTimestamp>, value_name = "HOW", help_heading = DELIVERY)]
     pub born_timestamp: Option<BornTimestamp>,
-    /// Which acknowledgement counts as durable: confirmed (SEND_OK) or stored (on the master) (new streams: confirmed)
+    /// Required acknowledgement: confirmed (SEND_OK; default) or stored (on the master)
     #[arg(long, value_parser = parse::word::<Durability>, value_name = "HOW", help_heading = DELIVERY)]
     pub durability: Option<Durability>,
-    /// Side that applies --sql, or else --tag: node, or broker, which reads less but hides
-    /// whether anything is missing among that (new streams: node)
+    /// Where to apply --sql, or else --tag: node (default) or broker
+    ///
+    /// broker reads less data, but lost messages then look like filtered ones.
     #[arg(long, value_parser = parse::word::<FilterAt>, value_name = "WHO", help_heading = DELIVERY)]
     pub filter_at: Option<FilterAt>,
-    /// Show progress at the source as that of this consumer group, which is created closed for consumers; '' for none
+    /// Publish the progress as this consumer group at the source; '' clears it
+    ///
+    /// The group is created with consuming disabled.
     #[arg(long, value_name = "GROUP", help_heading = DELIVERY)]
     pub consumer_group: Option<String>,
-    /// Reach the source by this network in place of the instance's own; '' for that again
+    /// Network for the source, instead of the instance's; '' clears it
     #[arg(long, value_name = "NETWORK", help_heading = DELIVERY)]
     pub source_network: Option<String>,
-    /// Reach the target by this network in place of the instance's own; '' for that again
+    /// Network for the target, instead of the instance's; '' clears it
     #[arg(long, value_name = "NETWORK", help_heading = DELIVERY)]
     pub target_network: Option<String>,
-    /// When the source's slaves may be read: master-gone (only while the master is down), cold-catch-up (also when the
-    /// master suggests it) or never (new streams: master-gone)
+    /// When to read from slaves: master-gone (default), cold-catch-up or never
+    ///
+    /// master-gone reads them only while the master is down, cold-catch-up also when the master suggests it.
     #[arg(long, value_parser = parse::word::<SlaveReads>, value_name = "WHEN", help_heading = DELIVERY)]
     pub slave_reads: Option<SlaveReads>,
-    /// When a message itself is the reason that it cannot be copied: none (its queue stops) or all (it becomes a dead
-    /// letter or is parked, and copying goes on) (new streams: none)
+    /// Tolerance for messages that cannot be copied: none (default) or all
+    ///
+    /// none stops the queue. all parks the message or makes it a dead letter, and continues.
     #[arg(long, value_parser = parse::word::<ErrorsTolerance>, value_name = "WHICH", help_heading = DELIVERY)]
     pub errors_tolerance: Option<ErrorsTolerance>,
-    /// Topic for the originals of such messages; created where it does not exist; none to park them
+    /// Dead-letter topic, created if missing; none parks such messages instead
     #[arg(long, value_parser = parse::endpoint_or_none, value_name = "INSTANCE/TOPIC", help_heading = DELIVERY)]
     pub dead_letters: Option<ChosenEndpoint>,
-    /// Send a message that the target refuses again: backoff-retry (3 times, 10 to 20 s apart), exponential-decay-retry
-    /// (for a day, 1 to 512 s apart) or off (new streams: off)
+    /// Retries of refused messages: off (default), backoff-retry or exponential-decay-retry
+    ///
+    /// backoff-retry tries 3 times, 10 to 20 s apart. exponential-decay-retry tries for a day, 1 to 512 s apart.
     #[arg(long, value_parser = parse::word_or_off::<RetryStrategy>, value_name = "HOW", help_heading = DELIVERY)]
     pub retry: Option<ChosenRetry>,
-    /// At most so many times
+    /// Maximum number of retries
     #[arg(long, value_name = "TIMES", help_heading = DELIVERY)]
     pub retry_attempts: Option<u32>,
-    /// At most for so long
+    /// Maximum time for retries
     #[arg(long, value_name = "SECONDS", help_heading = DELIVERY)]
     pub retry_seconds: Option<u32>,
-    /// Gather so many messages before they are sent; 0 to send as is quickest
+    /// Messages to collect before sending; 0 sends as soon as possible
     #[arg(long, value_name = "MESSAGES", help_heading = DELIVERY)]
     pub batch_messages: Option<u32>,
-    /// But let none wait for longer than this (new streams: 3)
+    /// Maximum wait for a batch to fill (default: 3)
     #[arg(long, value_name = "SECONDS", help_heading = DELIVERY)]
     pub batch_seconds: Option<u32>,
-    /// Write at most so many messages a second, over all queues; 0 for no limit
+    /// Message rate limit of the whole stream; 0 for no limit
     #[arg(long, value_name = "MESSAGES", help_heading = DELIVERY)]
     pub messages_per_second: Option<u32>,
-    /// Write at most so many bytes a second, over all queues; 0 for no limit
+    /// Bandwidth limit of the whole stream; 0 for no limit
     #[arg(long, value_name = "BYTES", help_heading = DELIVERY)]
     pub bytes_per_second: Option<u64>,
-    /// Let at most so many queues write at a time; 0 for all
+    /// Maximum number of queues that write at the same time; 0 for no limit
     #[arg(long, value_name = "QUEUES", help_heading = DELIVERY)]
     pub maximum_tasks: Option<u32>,
 }

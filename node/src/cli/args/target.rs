@@ -10,67 +10,72 @@ use crate::cli::parse::{self, SecretArgument};
 
 #[derive(Debug, Subcommand)]
 pub enum TargetCommand {
-    /// Add a target to a rule; it gets the events that are stored from now on
+    /// Create a target for a rule; it receives events from now on
     #[command(alias = "add")]
     Create {
-        /// BUS/RULE/ID
+        /// Target, as BUS/RULE/ID
         name: String,
-        /// http, destination, dingtalk, feishu, wecom, rocketmq, bus, kafka, postgresql, mysql, elasticsearch,
-        /// rabbitmq, redis or s3
+        /// Type of the target, such as http, kafka or postgresql
+        ///
+        /// One of: http, destination, dingtalk, feishu, wecom, rocketmq, bus, kafka, postgresql, mysql, elasticsearch,
+        /// rabbitmq, redis, s3.
         #[arg(long = "type", value_name = "TYPE")]
         kind: String,
         #[command(flatten)]
         settings: Box<TargetArguments>,
     },
-    /// Change a target; what is not given stays, and so does its position
+    /// Update a target and keep its position
+    ///
+    /// Options that you omit keep their values.
     #[command(alias = "change")]
     Update {
-        /// BUS/RULE/ID
+        /// Target, as BUS/RULE/ID
         name: String,
         #[command(flatten)]
         settings: Box<TargetArguments>,
     },
     /// List targets with their state
     List,
-    /// Remove a target from its rule, with the events that it has not delivered
+    /// Delete a target; its backlog is not delivered
     #[command(alias = "remove")]
     Delete {
-        /// BUS/RULE/ID
+        /// Target, as BUS/RULE/ID
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Check that a target can be reached with its settings; no event is sent
+    /// Test the connection to a target, without sending an event
     Test {
-        /// BUS/RULE/ID, or the name of an event stream
+        /// Target, as BUS/RULE/ID, or the name of an event stream
         name: String,
     },
-    /// Try the event again at which a target waits or has stopped
+    /// Retry the event that blocks a target
     Retry {
-        /// BUS/RULE/ID
+        /// Target, as BUS/RULE/ID
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Give up the event at which a target waits or has stopped, and go on
+    /// Skip the event that blocks a target, and continue
     Skip {
-        /// BUS/RULE/ID
+        /// Target, as BUS/RULE/ID
         name: String,
         #[command(flatten)]
         change: Change,
     },
-    /// Let targets and sources connect to addresses; without any, show the allow-list
+    /// Add addresses to the allow-list of targets and sources, or show it
     Allow {
-        /// As hooks.example.com:443, *.example.com or 10.0.0.0/8:5432. An address that is not public must be named
-        /// itself
+        /// Address, such as hooks.example.com:443, *.example.com or 10.0.0.0/8:5432
+        ///
+        /// A private address must be listed itself; a host name that resolves to it is not enough.
         #[arg(value_name = "RULE")]
         rules: Vec<String>,
         #[command(flatten)]
         change: Change,
     },
-    /// Take rules off the allow-list; targets that need them wait
+    /// Delete addresses from the allow-list; targets that need them wait
     Disallow {
-        /// As the allow-list shows them
+        /// Entry, as causeway target allow prints it
         #[arg(value_name = "RULE", required = true)]
         rules: Vec<String>,
         #[command(flatten)]
@@ -80,13 +85,13 @@ pub enum TargetCommand {
 
 #[derive(Debug, Args)]
 pub struct ParameterArguments {
-    /// A constant parameter, as url=https://hooks.example.com/in; a secret is secret:NAME. Repeatable
+    /// Set a parameter to a constant, or to secret:NAME (repeatable)
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse::pair)]
     pub constants: Vec<(String, String)>,
-    /// A parameter that is sealed; its value is the next line of standard input. Repeatable
+    /// Read a parameter from a line of standard input, and encrypt it (repeatable)
     #[arg(long = "stdin", value_name = "NAME")]
     pub from_input: Vec<String>,
-    /// Remove a parameter; repeatable
+    /// Delete a parameter (repeatable)
     #[arg(long = "unset", value_name = "NAME")]
     pub removed: Vec<String>,
 }
@@ -95,31 +100,35 @@ pub struct ParameterArguments {
 pub struct TargetArguments {
     #[command(flatten)]
     pub parameters: ParameterArguments,
-    /// A parameter that is a part of each event, as 'body=$.data.body'; repeatable
+    /// Take a parameter from each event, such as 'body=$.data.body' (repeatable)
     #[arg(long = "path", value_name = "NAME=PATH", value_parser = parse::pair)]
     pub paths: Vec<(String, String)>,
-    /// A parameter that is made from each event, as 'text=Order ${$.data.body.id} is paid'; repeatable
+    /// Build a parameter from a template (repeatable)
+    ///
+    /// For example: 'text=Order ${$.data.body.id} is paid'
     #[arg(long = "template", value_name = "NAME=TEXT", value_parser = parse::pair)]
     pub templates: Vec<(String, String)>,
-    /// exponential-decay-retry (for a day) or backoff-retry (three times)
+    /// Retry strategy: exponential-decay-retry (for a day) or backoff-retry (3 times)
     #[arg(long, value_name = "STRATEGY", value_parser = parse::word::<RetryStrategy>)]
     pub retry: Option<RetryStrategy>,
-    /// After the last retry: none stops the target, all goes on. Without it: all with dead letters, else none
+    /// After the last retry: none stops the target, all continues
+    ///
+    /// Default: all if the target keeps dead letters, otherwise none.
     #[arg(long, value_name = "none|all", value_parser = parse::word::<ErrorsTolerance>)]
     pub errors_tolerance: Option<ErrorsTolerance>,
-    /// Topic for events that could not be delivered
+    /// Dead-letter topic for events that could not be delivered
     #[arg(long, value_name = "INSTANCE/TOPIC", value_parser = parse::endpoint, group = "letters")]
     pub dead_letters: Option<PlaceSettings>,
-    /// Bus for them
+    /// Dead-letter bus, instead of a topic
     #[arg(long, value_name = "NAME", group = "letters")]
     pub dead_letter_bus: Option<String>,
-    /// Keep no dead letters any more
+    /// Stop keeping dead letters
     #[arg(long, group = "letters")]
     pub no_dead_letters: bool,
-    /// Most requests in flight; 1 without it. With more, the events of each key stay in order
+    /// Maximum requests in flight; each key stays in order (default: 1)
     #[arg(long, value_name = "NUMBER")]
     pub concurrency: Option<u32>,
-    /// At most so many events a second; 0 for no limit
+    /// Rate limit; 0 for no limit
     #[arg(long, value_name = "NUMBER")]
     pub events_per_second: Option<u32>,
     #[command(flatten)]
@@ -128,21 +137,23 @@ pub struct TargetArguments {
 
 #[derive(Debug, Subcommand)]
 pub enum ConnectionCommand {
-    /// Create a connection; a target takes it with --set connection=NAME
+    /// Create a connection; targets use it with --set connection=NAME
     #[command(alias = "add")]
     Create {
-        /// Its name
+        /// Name of the connection
         name: String,
-        /// http, kafka, postgresql, mysql, elasticsearch, rabbitmq, redis or s3
+        /// Type: http, kafka, postgresql, mysql, elasticsearch, rabbitmq, redis or s3
         #[arg(long = "type", value_name = "TYPE")]
         kind: String,
         #[command(flatten)]
         settings: ConnectionArguments,
     },
-    /// Change a connection; what is not given stays. Its targets reconnect
+    /// Update a connection; its targets reconnect
+    ///
+    /// Options that you omit keep their values.
     #[command(alias = "change")]
     Update {
-        /// Its name
+        /// Name of the connection
         name: String,
         #[command(flatten)]
         settings: ConnectionArguments,
@@ -155,7 +166,7 @@ pub enum ConnectionCommand {
 pub struct ConnectionArguments {
     #[command(flatten)]
     pub parameters: ParameterArguments,
-    /// Its description
+    /// Free-text description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
     #[command(flatten)]
@@ -164,23 +175,27 @@ pub struct ConnectionArguments {
 
 #[derive(Debug, Subcommand)]
 pub enum DestinationCommand {
-    /// Create an API destination; a target takes it with --type destination --set destination=NAME
+    /// Create an API destination
+    ///
+    /// Targets use it with --type destination --set destination=NAME.
     #[command(alias = "add")]
     Create {
-        /// Its name
+        /// Name of the destination
         name: String,
-        /// Its address, or secret:NAME
+        /// URL of the endpoint, or secret:NAME
         #[arg(long, value_name = "URL")]
         url: String,
         #[command(flatten)]
         settings: DestinationArguments,
     },
-    /// Change an API destination; what is not given stays
+    /// Update an API destination
+    ///
+    /// Options that you omit keep their values.
     #[command(alias = "change")]
     Update {
-        /// Its name
+        /// Name of the destination
         name: String,
-        /// Its address, or secret:NAME
+        /// URL of the endpoint, or secret:NAME
         #[arg(long, value_name = "URL")]
         url: Option<String>,
         #[command(flatten)]
@@ -192,13 +207,13 @@ pub enum DestinationCommand {
 
 #[derive(Debug, Args)]
 pub struct DestinationArguments {
-    /// Its HTTP method; POST for a new one without it
+    /// HTTP method (default: POST)
     #[arg(long, value_name = "METHOD")]
     pub method: Option<String>,
-    /// A connection of the type http, with the credentials
+    /// Connection of type http that holds the credentials
     #[arg(long, value_name = "NAME")]
     pub connection: Option<String>,
-    /// Its description
+    /// Free-text description
     #[arg(long, value_name = "TEXT")]
     pub description: Option<String>,
     #[command(flatten)]
@@ -207,11 +222,13 @@ pub struct DestinationArguments {
 
 #[derive(Debug, Subcommand)]
 pub enum SecretCommand {
-    /// Create or change a secret; parameters name it as secret:NAME
+    /// Create or update a secret; parameters refer to it as secret:NAME
     Set {
-        /// Its name
+        /// Name of the secret
         name: String,
-        /// Where it is: env:NAME, file:/path (both on every node) or stdin
+        /// Value of the secret: env:NAME, file:/path or stdin
+        ///
+        /// Variables and files must exist on every node.
         #[arg(long, value_name = "WHERE", value_parser = parse::secret, default_value = "stdin")]
         from: SecretArgument,
         #[command(flatten)]
@@ -223,35 +240,35 @@ pub enum SecretCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum DeadLetterCommand {
-    /// List the open dead letters of a target, with their reasons
+    /// List the pending dead letters of a target, with their errors
     List {
-        /// BUS/RULE/ID, or the name of an event stream
+        /// Target, as BUS/RULE/ID, or the name of an event stream
         target: String,
-        /// At most so many
+        /// Maximum number of dead letters
         #[arg(long, value_name = "NUMBER", default_value_t = 100)]
         limit: usize,
     },
     /// Show a dead letter with its event
     Show {
-        /// BUS/RULE/ID, or the name of an event stream
+        /// Target, as BUS/RULE/ID, or the name of an event stream
         target: String,
-        /// As the list shows it
+        /// ID from causeway dead-letter list
         id: String,
     },
-    /// Send dead letters to their target again, and to no other
+    /// Resend dead letters to their target only
     Resend(ChosenLetters),
-    /// Take dead letters off the list without sending them
+    /// Discard dead letters without sending them
     Discard(ChosenLetters),
 }
 
 #[derive(Debug, Args)]
 pub struct ChosenLetters {
-    /// BUS/RULE/ID, or the name of an event stream
+    /// Target, as BUS/RULE/ID, or the name of an event stream
     pub target: String,
-    /// As the list shows it
+    /// ID from causeway dead-letter list
     #[arg(value_name = "ID", required_unless_present = "all")]
     pub ids: Vec<String>,
-    /// All open dead letters of the target
+    /// All pending dead letters of the target
     #[arg(long, conflicts_with = "ids")]
     pub all: bool,
     #[command(flatten)]

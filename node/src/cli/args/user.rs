@@ -12,94 +12,100 @@ use crate::cli::parse;
 pub enum UserCommand {
     /// List users
     List,
-    /// Whose credentials this command uses, and what they may do
+    /// Show the current user and their permissions
     #[command(alias = "who")]
     Whoami,
-    /// Make a user; credentials come with `user token` and `user key`
+    /// Create a user
+    ///
+    /// Then create credentials with causeway user token or causeway user key create.
     Create {
-        /// The name
+        /// Name of the user
         name: Name,
-        /// viewer (look), operator (streams as well) or admin (everything)
+        /// Role: viewer (read only), operator (manages streams and links) or admin
         #[arg(long, value_parser = parse::word::<Role>, value_name = "ROLE")]
         role: Role,
-        /// Only streams of these names, with * for anything; repeatable. The role holds for nothing else then
+        /// Limit the role to these streams; * is a wildcard (repeatable)
         #[arg(long, value_name = "PATTERN")]
         streams: Vec<NamePattern>,
-        /// Own the buses, event streams, connections, destinations and secrets of these names; repeatable
+        /// Let the user own buses and event streams with these names (repeatable)
+        ///
+        /// Also covers connections, destinations and secrets.
         #[arg(long, value_name = "PATTERN")]
         buses: Vec<NamePattern>,
-        /// Only these topics, as 'payments*' or 'INSTANCE/payments*'; repeatable
+        /// Limit the user to these topics, as 'pay*' or 'INSTANCE/pay*' (repeatable)
         #[arg(long, value_name = "PATTERN")]
         topics: Vec<TopicPattern>,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Change what a user may do; what is not given stays as it is
+    /// Update the role and limits of a user
+    ///
+    /// Options that you omit keep their values.
     Update {
-        /// The name
+        /// Name of the user
         name: Name,
-        /// viewer, operator or admin
+        /// Role: viewer (read only), operator (manages streams and links) or admin
         #[arg(long, value_parser = parse::word::<Role>, value_name = "ROLE")]
         role: Option<Role>,
-        /// Only streams of these names in place of those before; repeatable
+        /// Replace the streams that the role is limited to (repeatable)
         #[arg(long, value_name = "PATTERN", conflicts_with = "all_streams")]
         streams: Vec<NamePattern>,
-        /// All streams, and everything else that the role may do
+        /// Lift the limit to certain streams
         #[arg(long)]
         all_streams: bool,
-        /// Own these buses in place of those before; repeatable
+        /// Replace the buses that the user owns (repeatable)
         #[arg(long, value_name = "PATTERN", conflicts_with = "no_buses")]
         buses: Vec<NamePattern>,
-        /// Own no buses any more
+        /// Let the user own no buses
         #[arg(long)]
         no_buses: bool,
-        /// Only these topics in place of those before; repeatable
+        /// Replace the topics that the user is limited to (repeatable)
         #[arg(long, value_name = "PATTERN", conflicts_with = "all_topics")]
         topics: Vec<TopicPattern>,
-        /// All topics
+        /// Lift the limit to certain topics
         #[arg(long)]
         all_topics: bool,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Remove a user with all credentials
+    /// Delete a user and all their credentials
     Delete {
-        /// The name
+        /// Name of the user
         name: Name,
         /// Options of every change.
         #[command(flatten)]
         change: Change,
     },
-    /// Give a user a new token; the one before is worth nothing afterwards
+    /// Create an API token for a user, and revoke the previous one
     Token {
-        /// The name
+        /// Name of the user
         name: Name,
-        /// Only take the token away
+        /// Revoke the token without creating a new one
         #[arg(long)]
         revoke: bool,
     },
-    /// Access keys, which sign requests to the EventBridge API
+    /// Manage access keys for the EventBridge API
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Make credentials that end by themselves, for a program that is to have no more than this
+    /// Create temporary credentials with at most your own permissions
     Assume(AssumeArguments),
 }
 
 /// Access keys.
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
-    /// Give a user one more access key; each has two at most, so that one can replace the other
+    /// Create an access key; a user can have two, for rotation
     Create {
-        /// The user
+        /// Name of the user
         name: Name,
     },
-    /// Take an access key away
+    /// Delete an access key
     Delete {
-        /// The user
+        /// Name of the user
         name: Name,
-        /// Its identifier
+        /// ID of the access key
         id: String,
     },
 }
@@ -107,16 +113,16 @@ pub enum KeyCommand {
 /// Rights of temporary credentials.
 #[derive(Debug, Args)]
 pub struct AssumeArguments {
-    /// At most this role
+    /// Limit the credentials to this role
     #[arg(long, value_parser = parse::word::<Role>, value_name = "ROLE")]
     pub role: Option<Role>,
-    /// At most streams of these names; repeatable
+    /// Limit the credentials to these streams (repeatable)
     #[arg(long, value_name = "PATTERN")]
     pub streams: Vec<NamePattern>,
-    /// At most these topics; repeatable
+    /// Limit the credentials to these topics (repeatable)
     #[arg(long, value_name = "PATTERN")]
     pub topics: Vec<TopicPattern>,
-    /// For how long, 900 to 43200
+    /// Lifetime, 900 to 43200
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     pub valid_seconds: u64,
 }

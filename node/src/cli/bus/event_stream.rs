@@ -36,7 +36,13 @@ pub fn execute(session: &mut Session, command: EventStreamCommand) -> Result<Exi
 
 fn set(session: &mut Session, Named { name, change }: Named, desired: DesiredState) -> Result<Exit, Failure> {
     let before = NOUN.get::<PutEventStream>(session, &name)?;
-    NOUN.put(session, &name, (json!(PutEventStream { desired, ..before.settings }), Some(before.version)), change, "")
+    let result = if desired == DesiredState::Paused {
+        format!("event stream {name} is paused")
+    } else {
+        format!("event stream {name} is resumed")
+    };
+    let stream = (json!(PutEventStream { desired, ..before.settings }), Some(before.version));
+    NOUN.put_and_say(session, &name, stream, change, "", Some(result))
 }
 
 fn put(

@@ -54,7 +54,7 @@ pub(super) fn put(session: &mut Session, arguments: PutArguments) -> Result<Exit
         None => {
             answer.as_object_mut().into_iter().for_each(|answer| drop(answer.insert("id".to_owned(), json!(id))));
             let (shown, typed) = (literal(&id), word(&id));
-            format!("event {shown} is stored\n  follow it with: causeway bus trace {name} {typed}")
+            format!("event {shown} is stored\n  trace it with: causeway bus trace {name} {typed}")
         }
     };
     done(session, &answer, said)

@@ -56,5 +56,7 @@ fn put(
 fn enable(session: &mut Session, name: &str, enabled: bool, change: Change) -> Result<Exit, Failure> {
     let before = Noun::Rule.get::<PutRule>(session, name)?;
     let next = if enabled { "" } else { "it never delivers the events that arrive until it is enabled; a replay can" };
-    Noun::Rule.put(session, name, (json!(PutRule { enabled, ..before.settings }), Some(before.version)), change, next)
+    let result = if enabled { format!("rule {name} is enabled") } else { format!("rule {name} is disabled") };
+    let rule = (json!(PutRule { enabled, ..before.settings }), Some(before.version));
+    Noun::Rule.put_and_say(session, name, rule, change, next, Some(result))
 }

@@ -73,7 +73,7 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
             let name = word(&name);
             let event = stop.event.as_ref().map(|id| format!("at event {}; ", literal(id))).unwrap_or_default();
             table.note(
-                format!("{event}go on with: causeway {noun} retry {name}, or causeway {noun} skip {name}"),
+                format!("{event}continue with: causeway {noun} retry {name}, or causeway {noun} skip {name}"),
                 Tone::Bad,
             );
         }
@@ -106,7 +106,7 @@ pub fn show_readers(session: &mut Session, readers: &[ReaderStatus]) {
 pub(super) fn list(session: &mut Session, noun: Noun, views: &[ObjectView<Value>]) {
     if views.is_empty() {
         let verb = if noun == Noun::Secret { "set" } else { "create" };
-        return session.screen.line(format!("no {0} yet; see: causeway {0} {verb} --help", noun.word()));
+        return session.screen.line(format!("no {} yet; see: causeway {} {verb} --help", noun.prose(), noun.word()));
     }
     let has_state = matches!(noun, Noun::Bus | Noun::Rule | Noun::Source | Noun::EventStream);
     let columns = [Column::left("NAME")].into_iter().chain(has_state.then_some(Column::left("STATE")));
@@ -158,7 +158,7 @@ fn summary(noun: Noun, settings: &Value) -> String {
 pub(super) fn show(session: &mut Session, noun: Noun, view: &ObjectView<Value>) {
     session.screen.line(format!(
         "{} {}, created {}: {}",
-        noun.word(),
+        noun.prose(),
         view.name,
         time(view.created_at),
         summary(noun, &view.settings)

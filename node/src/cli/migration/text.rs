@@ -222,7 +222,7 @@ pub(super) fn account(screen: &mut Screen, account: &MigrationAccount) {
     account.abandoned.iter().for_each(|one| screen.line(format!("abandoned: {}", one.message)));
     account.uncovered.iter().for_each(|what| screen.line(format!("not checked: {what}")));
     screen.line(if account.links.is_empty() {
-        format!("nothing was found that still needs {old}: delete its links, then stop it")
+        format!("found nothing that still needs {old}: delete its links, then shut it down")
     } else {
         format!("nothing of these links was found that still needs {old}: keep them until the whole instance passes")
     });

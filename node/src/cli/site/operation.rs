@@ -112,7 +112,7 @@ fn started(session: &mut Session, answer: &Value, followed: &Followed) -> Result
         return follow(session, site);
     }
     if is_text {
-        session.screen.line(format!("it goes on; follow it with: causeway site wait {}", site.name));
+        session.screen.line(format!("it continues; watch it with: causeway site wait {}", site.name));
     }
     Ok(Exit::Done)
 }
@@ -133,7 +133,7 @@ pub(super) fn follow(session: &mut Session, mut site: SiteView) -> Result<Exit, 
                 }
             }
             if session.screen.closed() || timeout_at(Instant::now() + INTERVAL, signals.asked()).await.is_ok() {
-                session.screen.remark(format!("it goes on; follow it with: causeway site wait {name}"));
+                session.screen.remark(format!("it continues; watch it with: causeway site wait {name}"));
                 return Ok(Exit::Interrupted);
             }
             // The node that answers may stop during the operation.

@@ -58,8 +58,10 @@ fn outcome(operation: &SiteOperationView) -> String {
     let is_there = |link: &&LinkResult| matches!(link.state, MoveState::Moved | MoveState::AlreadyThere);
     let (title, there, all) = (title(*kind, *to), links.iter().filter(is_there).count(), links.len());
     match ended {
-        Some(ended) => format!("{title}: ended after {}, {there} of {all} links are there", between(*began, *ended)),
-        None => format!("{title}: in stage {stage}, {there} of {all} links are there"),
+        Some(ended) => {
+            format!("{title}: ended after {}, {there} of {all} links have switched", between(*began, *ended))
+        }
+        None => format!("{title}: in stage {stage}, {there} of {all} links have switched"),
     }
 }
 

@@ -105,7 +105,7 @@ fn users_are_copied_only_on_request_and_passwords_appear_nowhere() {
         printed(&shown)
     );
     let again = fixture.node.command(&["link", "sync-settings", "dr", "--with-users"]);
-    assert!(printed(&again).contains("aligned"), "{}", printed(&again));
+    assert!(printed(&again).contains("  synced"), "{}", printed(&again));
     let consumed = java::consume(&as_user(&fixture.target, &shop), "qd-orders", "billing", "number", Some(10));
     assert!(consumed.len() >= 10, "with the new password");
 

@@ -81,7 +81,7 @@ fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
     java::send(&fixture.source.access(), SOURCE, &messages(ORDERS..ORDERS + 20));
     assert!(failed(&fixture, "site retry east", 5).contains("stream orders.orders is paused"));
     run(&fixture, "stream resume orders.orders");
-    assert!(run(&fixture, "site retry east").contains("3 of 3 links are there"));
+    assert!(run(&fixture, "site retry east").contains("3 of 3 links have switched"));
     assert_eq!(numbers(&fixture.copies(SOURCE)), expected(0..ORDERS + 20, |_| true));
     assert!(failed(&fixture, &format!("site apply {plan}"), 5).contains("the primary of link stock is target"));
     let trail = succeeded(&fixture.node.command(&["audit", "export"]));
@@ -91,11 +91,11 @@ fn a_site_moves_in_stages_by_a_saved_plan_while_its_node_is_killed() {
         "{applied}"
     );
 
-    assert!(run(&fixture, "site return east --route-seconds 0").contains("3 of 3 links are there"));
+    assert!(run(&fixture, "site return east --route-seconds 0").contains("3 of 3 links have switched"));
     assert!(failed(&fixture, "site failover east", 5).contains("source answers"));
     fixture.source.brokers[0].kill9();
     let printed = run(&fixture, "site failover east");
-    assert!(printed.contains("3 of 3 links are there") && printed.contains("site stranded east"), "{printed}");
+    assert!(printed.contains("3 of 3 links have switched") && printed.contains("site stranded east"), "{printed}");
     java::send(&fixture.target.access(), SOURCE, &messages(ORDERS + 20..ORDERS + 30));
     assert_eq!(numbers(&fixture.copies(SOURCE)), expected(0..ORDERS + 30, |_| true));
 }
