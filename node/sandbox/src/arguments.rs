@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use clap::Parser;
 
-/// Two RocketMQ regions, a Causeway node between them, live traffic, and a running verdict. Nothing leaves this
-/// machine.
+/// Try a failover: two RocketMQ regions, a link between them, live traffic, and a ledger of every order. The screen
+/// names the next step. Nothing leaves this machine.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "causeway-sandbox", version)]
 pub(crate) struct Arguments {
     /// Duration of the traffic, for example 30s or 5m; without it, traffic ends with Ctrl-C.
     #[arg(long, value_parser = duration)]
     pub(crate) duration: Option<Duration>,
-    /// Print a JSON report at the end instead of the live table.
+    /// Print a JSON report at the end instead of the live screen. Steps go to the standard error.
     #[arg(long)]
     pub(crate) json: bool,
     /// Orders a second. A release build takes more than the default.
@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     /// Queues of the topic.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) queues: u32,
-    /// Port of page, API and metrics; 0 picks a free one.
+    /// Port of console, API and metrics; 0 picks a free one.
     #[arg(long, default_value_t = 0)]
     pub(crate) port: u16,
     /// Folder for all files, which must not exist yet; without it, they are removed at the end.

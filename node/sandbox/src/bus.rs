@@ -9,7 +9,8 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::node::{Api, ORDERS};
+use crate::node::Api;
+use crate::place::ORDERS;
 
 pub(crate) const BUS: &str = "shop";
 

@@ -1,136 +1,194 @@
-//! Compares the copies with what was sent, as they arrive.
+//! Accounts for every acknowledged order: whether both regions have it, and whether the group has consumed it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
 
-use crate::order::Order;
+use crate::comparison::{Comparison, Counts, Verdict};
+use crate::order::{Lane, Order};
+use crate::place::Place;
 
-/// Missing orders of a queue that are kept by number; the rest are only counted.
-const MISSING_LIMIT: usize = 10_000;
-
-/// Differences that are described.
-const EXAMPLES: usize = 8;
-
-/// Result of the comparison so far.
+/// The ledger at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Verdict {
-    /// Copies that are identical and in order.
-    pub(crate) verified: u64,
-    /// Orders behind the last copy of their queue, when the run ended.
-    pub(crate) not_copied_yet: u64,
-    /// Orders that did not arrive although a later one did.
-    pub(crate) missing: u64,
-    pub(crate) doubled: u64,
-    /// Copies that arrived after later ones.
-    pub(crate) out_of_order: u64,
-    /// Copies that differ from the order in at least one byte.
-    pub(crate) altered: u64,
-    /// Descriptions of the first differences.
-    pub(crate) examples: Vec<String>,
+pub(crate) struct Account {
+    /// Orders that a broker acknowledged.
+    pub(crate) sent: u64,
+    #[serde(flatten)]
+    pub(crate) verdict: Verdict,
+    /// Orders that only the old primary has, and that wait for a decision.
+    pub(crate) stranded: u64,
+    /// Orders that the group has received at least once.
+    pub(crate) consumed: u64,
+    pub(crate) not_consumed_yet: u64,
+    /// Orders that the group did not receive although it received a later one.
+    pub(crate) skipped: u64,
+    /// Deliveries of orders that the group had received before. A failover causes some.
+    pub(crate) repeated: u64,
 }
 
-impl Verdict {
-    /// Returns true if all copies so far are right.
-    #[must_use]
+impl Account {
+    /// Orders that both regions have.
+    pub(crate) fn copied(&self) -> u64 {
+        self.sent.saturating_sub(self.verdict.not_copied_yet + self.stranded + self.verdict.missing)
+    }
+
     pub(crate) fn is_clean(&self) -> bool {
-        self.missing == 0 && self.doubled == 0 && self.out_of_order == 0 && self.altered == 0
+        self.verdict.is_clean() && self.skipped == 0
+    }
+
+    /// True if each order has one exact copy, and was consumed.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.is_clean() && self.verdict.verified == self.sent && self.consumed == self.sent
     }
 }
 
-/// State of the comparison, by source queue.
+/// State of the orders that only the standby has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// The link is still to copy them.
+    Pending,
+    Stranded,
+    /// The link has nothing left to copy.
+    Missing,
+}
+
+/// Shared by the producer and all readers.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
-    next: BTreeMap<u32, u64>,
-    missing: BTreeMap<u32, BTreeSet<u64>>,
-    verdict: Verdict,
+pub(crate) struct Ledger(Mutex<Books>);
+
+#[derive(Debug, Default)]
+struct Books {
+    sent: Counts,
+    /// Orders in the region that acknowledged them. A copy that came back would be doubled here.
+    originals: Comparison,
+    /// Orders in the other region.
+    copies: Comparison,
+    deliveries: Comparison,
 }
 
 impl Ledger {
-    /// Compares one copy. Copies have to come in the order of the target queue.
-    pub(crate) fn copy(&mut self, body: &[u8]) {
-        let order = match Order::parse(body) {
-            Ok(order) => order,
-            Err(reason) => {
-                self.verdict.altered += 1;
-                return self.example(reason);
-            }
-        };
-        let next = self.next.entry(order.queue).or_default();
-        let expected = *next;
-        if order.sequence >= expected {
-            *next = order.sequence + 1;
-            self.verdict.verified += 1;
-            if order.sequence > expected {
-                self.miss(order.queue, expected, order.sequence);
-            }
-            return;
-        }
-        let arrived_late = self.missing.get_mut(&order.queue).is_some_and(|missing| missing.remove(&order.sequence));
-        if arrived_late {
-            self.verdict.missing -= 1;
-            self.verdict.out_of_order += 1;
-            self.example(format!("order {}-{} arrived after later ones", order.queue, order.sequence));
+    /// Number of acknowledged orders by lane.
+    pub(crate) fn sent(&self) -> Counts {
+        self.books().sent.clone()
+    }
+
+    pub(crate) fn next_sequence(&self, lane: Lane) -> u64 {
+        self.books().sent.get(&lane).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn acknowledged(&self, lane: Lane, count: u64) {
+        *self.books().sent.entry(lane).or_default() += count;
+    }
+
+    /// Notes a message of a region. They have to come in the order of their queue.
+    pub(crate) fn stored(&self, place: Place, body: &[u8]) {
+        let (order, mut books) = (Order::parse(body), self.books());
+        if order.as_ref().is_ok_and(|order| order.lane.origin == place) {
+            books.originals.add(order);
         } else {
-            self.verdict.doubled += 1;
-            self.example(format!("order {}-{} arrived twice", order.queue, order.sequence));
+            books.copies.add(order);
         }
     }
 
-    fn miss(&mut self, queue: u32, from: u64, to: u64) {
-        let missing = self.missing.entry(queue).or_default();
-        let room = MISSING_LIMIT.saturating_sub(missing.len());
-        missing.extend((from..to).take(room));
-        self.verdict.missing += to - from;
-        self.example(format!("orders {queue}-{from} to {queue}-{} are missing", to - 1));
+    pub(crate) fn consumed(&self, body: &[u8]) {
+        let order = Order::parse(body);
+        self.books().deliveries.add(order);
     }
 
-    /// Ends the comparison. `sent` is the number of orders of each queue.
-    pub(crate) fn close(&mut self, sent: &BTreeMap<u32, u64>) {
-        let arrived = |queue| self.next.get(queue).copied().unwrap_or_default();
-        self.verdict.not_copied_yet = sent.iter().map(|(queue, sent)| sent.saturating_sub(arrived(queue))).sum();
+    /// Number of orders that this region acknowledged, and that are behind the last copy.
+    pub(crate) fn only_at(&self, place: Place) -> u64 {
+        self.books().only_at(place)
     }
 
-    #[must_use]
-    pub(crate) fn verdict(&self) -> &Verdict {
-        &self.verdict
+    /// True if these orders were all read back in both regions, and consumed.
+    pub(crate) fn covers(&self, sent: &Counts) -> bool {
+        let books = self.books();
+        [&books.originals, &books.copies, &books.deliveries].iter().all(|seen| seen.behind(sent.iter()) == 0)
     }
 
-    fn example(&mut self, text: String) {
-        if self.verdict.examples.len() < EXAMPLES {
-            self.verdict.examples.push(text);
-        }
+    pub(crate) fn account(&self, standby: Place, fate: Fate) -> Account {
+        let books = self.books();
+        let (originals, deliveries) = (books.originals.verdict(), books.deliveries.verdict());
+        let mut verdict = books.copies.verdict().clone();
+        verdict.missing += originals.missing;
+        verdict.doubled += originals.doubled;
+        verdict.out_of_order += originals.out_of_order;
+        verdict.examples.extend_from_slice(&originals.examples);
+        verdict.not_copied_yet = books.only_at(standby.other());
+        let mut stranded = 0;
+        *match fate {
+            Fate::Pending => &mut verdict.not_copied_yet,
+            Fate::Stranded => &mut stranded,
+            Fate::Missing => &mut verdict.missing,
+        } += books.only_at(standby);
+        let (sent, skipped) = (books.sent.values().sum::<u64>(), deliveries.missing);
+        let not_consumed_yet = books.deliveries.behind(books.sent.iter());
+        let consumed = sent.saturating_sub(not_consumed_yet + skipped);
+        Account { sent, verdict, stranded, consumed, not_consumed_yet, skipped, repeated: deliveries.doubled }
+    }
+
+    fn books(&self) -> MutexGuard<'_, Books> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Books {
+    fn only_at(&self, place: Place) -> u64 {
+        self.copies.behind(self.sent.iter().filter(|(lane, _)| lane.origin == place))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::ops::Range;
 
-    fn judged(sequences: &[u64], sent: u64) -> Verdict {
-        let mut ledger = Ledger::default();
-        for sequence in sequences {
-            ledger.copy(&Order { queue: 0, sequence: *sequence }.body());
+    use super::*;
+    use crate::place::Place::{Hohhot, Qingdao};
+
+    fn bodies(origin: Place, sequences: Range<u64>) -> impl Iterator<Item = Vec<u8>> {
+        sequences.map(move |sequence| Order { lane: Lane { origin, queue: 0 }, sequence }.body())
+    }
+
+    /// Qingdao took ten orders and copied six, the group had consumed five, and Hohhot took three more.
+    fn after_a_failover(resumed_at: u64) -> Ledger {
+        let ledger = Ledger::default();
+        ledger.acknowledged(Lane { origin: Qingdao, queue: 0 }, 10);
+        ledger.acknowledged(Lane { origin: Hohhot, queue: 0 }, 3);
+        bodies(Qingdao, 0..10).for_each(|body| ledger.stored(Qingdao, &body));
+        bodies(Qingdao, 0..6).chain(bodies(Hohhot, 0..3)).for_each(|body| ledger.stored(Hohhot, &body));
+        let delivered = bodies(Qingdao, 0..5).chain(bodies(Qingdao, resumed_at..6)).chain(bodies(Hohhot, 0..3));
+        delivered.for_each(|body| ledger.consumed(&body));
+        ledger
+    }
+
+    fn bring_back(ledger: &Ledger) -> Account {
+        bodies(Hohhot, 0..3).for_each(|body| ledger.stored(Qingdao, &body));
+        for body in bodies(Qingdao, 6..10) {
+            ledger.stored(Hohhot, &body);
+            ledger.consumed(&body);
         }
-        ledger.close(&BTreeMap::from([(0, sent)]));
-        ledger.verdict().clone()
+        ledger.account(Qingdao, Fate::Pending)
     }
 
     #[test]
-    fn every_seeded_fault_is_found() {
-        assert!(judged(&[0, 1, 2, 3], 4).is_clean());
-        let lost = judged(&[0, 1, 3], 4);
-        assert_eq!((lost.missing, lost.doubled, lost.out_of_order), (1, 0, 0));
-        let slow = judged(&[0, 1], 4);
-        assert_eq!((slow.not_copied_yet, slow.missing), (2, 0));
-        let doubled = judged(&[0, 1, 1, 2, 3], 4);
-        assert_eq!((doubled.missing, doubled.doubled, doubled.out_of_order), (0, 1, 0));
-        let swapped = judged(&[0, 2, 1, 3], 4);
-        assert_eq!((swapped.missing, swapped.doubled, swapped.out_of_order), (0, 0, 1));
-        let mut ledger = Ledger::default();
-        let mut body = Order { queue: 0, sequence: 0 }.body();
-        body[100] ^= 1;
-        ledger.copy(&body);
-        assert_eq!(ledger.verdict().altered, 1);
+    fn stranded_orders_keep_the_ledger_open_until_they_are_copied_and_consumed() {
+        let ledger = after_a_failover(3);
+        let account = ledger.account(Qingdao, Fate::Stranded);
+        assert_eq!((account.copied(), account.verdict.not_copied_yet, account.stranded), (6, 3, 4));
+        assert_eq!((account.consumed, account.not_consumed_yet, account.repeated), (9, 4, 2));
+        assert!(account.is_clean() && !account.is_whole() && !ledger.covers(&ledger.sent()));
+        let dropped = ledger.account(Qingdao, Fate::Missing);
+        assert_eq!((dropped.stranded, dropped.verdict.missing, dropped.is_clean()), (0, 4, false));
+        assert!(bring_back(&ledger).is_whole() && ledger.covers(&ledger.sent()));
+    }
+
+    #[test]
+    fn an_offset_that_is_too_far_and_a_copy_that_comes_back_are_found() {
+        let skipping = bring_back(&after_a_failover(6));
+        assert_eq!((skipping.skipped, skipping.consumed, skipping.is_whole()), (1, 12, false));
+        let ledger = after_a_failover(5);
+        bodies(Qingdao, 0..1).for_each(|body| ledger.stored(Qingdao, &body));
+        let looping = bring_back(&ledger);
+        assert_eq!((looping.verdict.doubled, looping.is_whole()), (1, false));
     }
 }

@@ -1,20 +1,31 @@
-//! The Causeway sandbox: two embedded RocketMQ regions, a Causeway node, live traffic, and a verdict.
+//! The Causeway sandbox: two embedded RocketMQ regions, a link between them, applications, and a ledger.
 //!
-//! Parts: [`session`] (start and end), [`traffic`] (the producer), [`verifier`] and [`ledger`] (read the copies back
-//! and compare them), [`drain`] (waits for the last copies), [`bus`] (orders to a webhook), [`screen`] and
-//! [`report`] (output).
+//! Parts: [`session`] (start and end), [`story`] (keys and moves), [`observer`] and [`step`] (the next step),
+//! [`regions`] and [`mod@line`] (outages), [`applications`] (producer and consumer group), [`reader`], [`ledger`] and
+//! [`comparison`] (account for each order), [`drain`] (waits for the last ones), [`bus`] (orders to a webhook),
+//! [`screen`] and [`report`] (output).
 
+mod applications;
 mod arguments;
 mod bus;
+mod comparison;
 mod drain;
+mod keys;
 mod ledger;
+mod line;
 mod node;
+mod observer;
 mod order;
+mod place;
+mod reader;
+mod regions;
+mod registration;
 mod report;
 mod screen;
 mod session;
+mod step;
+mod story;
 mod traffic;
-mod verifier;
 
 use std::process::ExitCode;
 

@@ -1,23 +1,27 @@
 //! The Causeway node of the sandbox, and a client of its HTTP API.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use causeway::app::Node;
-use causeway::config::{InstanceConfig, NodeConfig};
+use causeway::config::NodeConfig;
 use causeway_api::error::ErrorAnswer;
-use causeway_api::status::{StatusAnswer, StreamStatus};
-use causeway_api::stream::{CreateStream, PlaceSettings};
-use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
-use causeway_core::topic::StartPosition;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use ureq::Body;
 use ureq::http::Response;
 
-/// Name of the stream, and of the topic at both ends.
-pub(crate) const ORDERS: &str = "orders";
+use crate::place::{LINK, Place};
+use crate::regions::Regions;
+
+/// A third region, so that the node survives the loss of either other one.
+const NODE_REGION: &str = "beijing";
+
+/// The network that leads the node through the lines.
+const NETWORK: &str = "lines";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,15 +41,10 @@ pub(crate) struct Api {
 }
 
 impl SandboxNode {
-    /// Starts a node that knows both regions, each with its name and name server.
-    pub(crate) async fn start(folder: &Path, port: u16, regions: [(&str, SocketAddr); 2]) -> Result<Self, String> {
+    pub(crate) async fn start(folder: &Path, port: u16) -> Result<Self, String> {
         let mut config = NodeConfig::with_data_directory(&folder.join("node")).map_err(|faults| faults.to_string())?;
         config.http.listen = SocketAddr::from(([127, 0, 0, 1], port));
-        // In the target's region, as in production: writes need more round trips than reads.
-        config.node.region = Name::new(regions[1].0).map_err(|error| error.to_string())?;
-        for (name, name_server) in regions {
-            config.instances.push(InstanceConfig { spec: instance(name, name_server)?, identity: None });
-        }
+        config.node.region = Name::new(NODE_REGION).map_err(|error| error.to_string())?;
         let node = Node::start(config).await.map_err(|error| error.to_string())?;
         let token = node.first_token().ok_or("the node printed no token: its folder is not new")?;
         let token_file = folder.join("token");
@@ -65,11 +64,6 @@ impl SandboxNode {
     }
 }
 
-fn instance(name: &str, name_server: SocketAddr) -> Result<InstanceSpec, String> {
-    let name = Name::new(name).map_err(|error| error.to_string())?;
-    Ok(InstanceSpec::new(name.clone(), name, vec![name_server.to_string()]))
-}
-
 fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
@@ -78,12 +72,22 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
 }
 
 impl Api {
-    /// Creates the stream between the two regions.
-    pub(crate) async fn create_stream(&self, source: &str, target: &str) -> Result<(), String> {
-        let place = |instance: &str| PlaceSettings { instance: instance.to_owned(), topic: ORDERS.to_owned() };
-        let mut request = CreateStream::between(ORDERS, place(source), place(target));
-        request.source.start = StartPosition::Earliest;
-        self.create("/v1/streams", json!(request)).await
+    /// Adds the instance of each region.
+    pub(crate) async fn add_instances(&self, regions: &Regions) -> Result<(), String> {
+        let entries = BTreeMap::from_iter(Place::BOTH.into_iter().flat_map(|place| regions.get(place).entries()));
+        self.create("/v1/networks", json!({ "name": NETWORK, "address_map": entries })).await?;
+        for place in Place::BOTH {
+            let rocketmq = json!({ "name_servers": [regions.get(place).servers.name_server], "network": NETWORK });
+            let instance = json!({ "name": place.name(), "region": place.name(), "rocketmq": rocketmq });
+            self.create("/v1/instances", instance).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the link, for all topics and groups.
+    pub(crate) async fn create_link(&self) -> Result<(), String> {
+        let [source, target] = Place::BOTH.map(Place::name);
+        self.create("/v1/links", json!({ "name": LINK, "source": source, "target": target })).await
     }
 
     pub(crate) async fn create(&self, path: &'static str, request: Value) -> Result<(), String> {
@@ -106,15 +110,21 @@ impl Api {
         .await
     }
 
-    /// Status of the stream.
-    pub(crate) async fn stream(&self) -> Result<Option<StreamStatus>, String> {
+    /// Sends a `POST` without a body.
+    pub(crate) async fn act(&self, path: String) -> Result<(), String> {
         let api = self.clone();
         blocking(move || {
-            let url = format!("{}/v1/status", api.address);
-            let sent = api.agent.get(&url).header("Authorization", api.bearer()).call();
-            let mut answer = successful(sent).map_err(|error| format!("the status was not read: {error}"))?;
-            let status: StatusAnswer = answer.body_mut().read_json().map_err(|error| error.to_string())?;
-            Ok(status.streams.into_iter().find(|stream| stream.name.as_str() == ORDERS))
+            let post = api.agent.post(format!("{}{path}", api.address)).header("Authorization", api.bearer());
+            successful(post.send_empty()).map(drop)
+        })
+        .await
+    }
+
+    pub(crate) async fn get<T: DeserializeOwned + Send + 'static>(&self, path: String) -> Result<T, String> {
+        let api = self.clone();
+        blocking(move || {
+            let sent = api.agent.get(format!("{}{path}", api.address)).header("Authorization", api.bearer()).call();
+            successful(sent)?.body_mut().read_json().map_err(|error| error.to_string())
         })
         .await
     }

@@ -1,12 +1,29 @@
-//! Messages of the sandbox. The body of an order follows from its queue and number, so a copy is compared byte by byte
+//! Messages of the sandbox. The body of an order follows from its lane and number, so a copy is compared byte by byte
 //! without a record of what was sent.
+
+use std::fmt;
+
+use crate::place::Place;
+
+/// A queue of the region that acknowledged an order. Orders of one lane keep their order, also after a failover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Lane {
+    pub(crate) origin: Place,
+    pub(crate) queue: u32,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
-    /// Source queue.
-    pub(crate) queue: u32,
-    /// Number within the queue, from 0 without gaps.
+    pub(crate) lane: Lane,
+    /// Number within the lane, from 0 without gaps.
     pub(crate) sequence: u64,
+}
+
+/// The id of the order, such as `qingdao-3-1042`.
+impl fmt::Display for Order {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{}-{}", self.lane.origin, self.lane.queue, self.sequence)
+    }
 }
 
 /// Start of every body.
@@ -16,10 +33,10 @@ impl Order {
     /// JSON of about 300 bytes.
     #[must_use]
     pub(crate) fn body(self) -> Vec<u8> {
-        let Self { queue, sequence } = self;
-        let seed = mix(u64::from(queue) << 48 | sequence);
+        let Self { lane: Lane { origin, queue }, sequence } = self;
+        let seed = mix(u64::from(origin == Place::Hohhot) << 63 | u64::from(queue) << 48 | sequence);
         let mut body = format!(
-            "{PREFIX}{queue}-{sequence}\",\"customer\":{},\"amount_cents\":{},\"note\":\"",
+            "{PREFIX}{self}\",\"customer\":{},\"amount_cents\":{},\"note\":\"",
             seed % 100_000,
             (seed >> 20) % 1_000_000,
         );
@@ -46,9 +63,13 @@ impl Order {
         let text = std::str::from_utf8(body).map_err(|_| "the body is not text".to_owned())?;
         let rest = text.strip_prefix(PREFIX).ok_or("the body is not an order")?;
         let (id, _) = rest.split_once('"').ok_or("the body is cut short")?;
-        let (queue, sequence) = id.split_once('-').ok_or("the order has no number")?;
+        let (origin, numbers) = id.split_once('-').ok_or("the order has no queue")?;
+        let (queue, sequence) = numbers.split_once('-').ok_or("the order has no number")?;
         let order = Self {
-            queue: queue.parse().map_err(|_| "the order's queue is not a number".to_owned())?,
+            lane: Lane {
+                origin: Place::named(origin).ok_or("the order's region is unknown")?,
+                queue: queue.parse().map_err(|_| "the order's queue is not a number".to_owned())?,
+            },
             sequence: sequence.parse().map_err(|_| "the order's sequence is not a number".to_owned())?,
         };
         if order.body() == body { Ok(order) } else { Err(format!("the body of order {id} was altered")) }
@@ -63,11 +84,11 @@ fn mix(value: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::Order;
+    use super::*;
 
     #[test]
     fn a_body_is_parsed_and_an_altered_byte_is_found() {
-        let order = Order { queue: 3, sequence: 1042 };
+        let order = Order { lane: Lane { origin: Place::Hohhot, queue: 3 }, sequence: 1042 };
         let body = order.body();
         assert_eq!(Order::parse(&body), Ok(order));
         for position in 0..body.len() {

@@ -2,20 +2,27 @@
 
 use serde::Serialize;
 
-use crate::ledger::Verdict;
+use crate::comparison::Verdict;
+use crate::ledger::Account;
 
 /// Printed as it is with `--json`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Report {
-    /// True if every order arrived once, in order and unaltered.
+    /// True if every order was copied once, in order and unaltered, and was consumed.
     pub(crate) ok: bool,
     /// Seconds of traffic.
     pub(crate) seconds: f64,
-    /// Orders that the source region acknowledged.
-    pub(crate) sent: u64,
     #[serde(flatten)]
-    pub(crate) verdict: Verdict,
-    /// Restarts of the target region's broker.
+    pub(crate) account: Account,
+    /// Failovers and switchovers.
+    pub(crate) moves: u64,
+    /// Largest number of orders that were stranded at a time.
+    pub(crate) most_stranded: u64,
+    /// Sum of the offsets at which the group started the last time.
+    pub(crate) resumed_after: u64,
+    /// Seconds from the start until the ledger was whole and the link protected again, after the first move.
+    pub(crate) whole_after_seconds: Option<f64>,
+    /// Restarts of the standby's broker.
     pub(crate) target_restarts: u64,
     /// Events that the webhook of the bus received while orders were sent.
     pub(crate) webhook_events: u64,
@@ -25,23 +32,30 @@ impl Report {
     /// The report for people.
     #[must_use]
     pub(crate) fn sentence(&self) -> String {
-        let Verdict { verified, not_copied_yet, .. } = &self.verdict;
-        let behind =
-            if *not_copied_yet > 0 { format!(", {} not copied yet", grouped(*not_copied_yet)) } else { String::new() };
-        let examples: String = self.verdict.examples.iter().map(|example| format!("\n  {example}")).collect();
+        let Account { sent, verdict, stranded, consumed, not_consumed_yet, skipped, repeated } = &self.account;
+        let if_any =
+            |count: u64, words: &str| if count > 0 { format!(", {} {words}", grouped(count)) } else { String::new() };
+        let examples: String = verdict.examples.iter().map(|example| format!("\n  {example}")).collect();
         format!(
-            "{} orders sent in {:.0} s, {} copies verified byte by byte{behind}: {}.{examples}",
-            grouped(self.sent),
+            "{} orders sent in {:.0} s, {} copies verified byte by byte{}{}: {}.{examples}\n\
+             {} consumed{}: {} skipped, {} repeated. The ledger is {}.",
+            grouped(*sent),
             self.seconds,
-            grouped(*verified),
-            differences(&self.verdict),
+            grouped(verdict.verified),
+            if_any(verdict.not_copied_yet, "not copied yet"),
+            if_any(*stranded, "stranded"),
+            differences(verdict),
+            grouped(*consumed),
+            if_any(*not_consumed_yet, "not consumed yet"),
+            grouped(*skipped),
+            grouped(*repeated),
+            if self.ok { "whole" } else { "NOT whole" },
         )
     }
 }
 
 /// Numbers of all kinds of differences.
-#[must_use]
-pub(crate) fn differences(verdict: &Verdict) -> String {
+fn differences(verdict: &Verdict) -> String {
     let Verdict { missing, doubled, out_of_order, altered, .. } = verdict;
     let [missing, doubled, out_of_order, altered] = [missing, doubled, out_of_order, altered].map(|n| grouped(*n));
     format!("{missing} missing, {doubled} doubled, {out_of_order} out of order, {altered} altered")
@@ -74,12 +88,13 @@ mod tests {
     #[test]
     fn orders_that_are_still_on_their_way_are_not_missing() {
         let verdict = Verdict { verified: 3_504, not_copied_yet: 8_496, ..Verdict::default() };
-        let mut report =
-            Report { ok: false, seconds: 6.0, sent: 12_000, verdict, target_restarts: 0, webhook_events: 0 };
+        let account = Account { sent: 12_000, verdict, consumed: 12_000, ..Account::default() };
+        let mut report = Report { seconds: 6.0, account, ..Report::default() };
         let expected = "12,000 orders sent in 6 s, 3,504 copies verified byte by byte, 8,496 not copied yet: 0 missing, \
-                        0 doubled, 0 out of order, 0 altered.";
+                        0 doubled, 0 out of order, 0 altered.\n\
+                        12,000 consumed: 0 skipped, 0 repeated. The ledger is NOT whole.";
         assert_eq!(report.sentence(), expected);
-        report.verdict.not_copied_yet = 0;
+        report.account.verdict.not_copied_yet = 0;
         assert!(report.sentence().contains("3,504 copies verified byte by byte: 0 missing"));
     }
 }

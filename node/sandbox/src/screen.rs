@@ -1,21 +1,23 @@
-//! The screen: addresses, the stream, the verdict, and what to try.
+//! The screen: addresses, the regions, the link, the ledger, and the next step.
 
 use std::io::{IsTerminal as _, Write as _};
 
-use causeway_api::status::StreamStatus;
+use causeway_api::link::LinkView;
 
 use crate::bus::BUS;
-use crate::ledger::Verdict;
-use crate::report::{differences, grouped};
+use crate::ledger::Account;
+use crate::place::{GROUP, LINK, ORDERS, Place};
+use crate::report::grouped;
+use crate::step::{Outage, Step};
 
 /// Text that is printed once.
 pub(crate) struct Header {
-    /// Name and broker address of each region.
-    pub(crate) regions: [(String, String); 2],
+    /// Name server of each region.
+    pub(crate) name_servers: [(Place, String); 2],
     /// Orders a second.
     pub(crate) rate: u64,
     pub(crate) queues: u32,
-    /// Address of page, API and metrics.
+    /// Address of console, API and metrics.
     pub(crate) address: String,
     pub(crate) token: String,
     pub(crate) token_file: String,
@@ -23,122 +25,221 @@ pub(crate) struct Header {
 
 /// Values that change.
 pub(crate) struct Live<'a> {
-    /// The stream, when the node answered.
-    pub(crate) stream: Option<&'a StreamStatus>,
-    /// Orders sent.
-    pub(crate) sent: u64,
+    /// The link, or the reason why the node did not show it.
+    pub(crate) link: Result<&'a LinkView, &'a str>,
+    pub(crate) primary: Place,
+    pub(crate) outage: Option<Outage>,
+    /// The region in which the applications run.
+    pub(crate) applications: Option<Place>,
+    /// Reason why the standby is not ready.
+    pub(crate) unprotected: Option<&'a str>,
+    pub(crate) account: &'a Account,
     /// Events that the webhook has received.
     pub(crate) events: u64,
-    pub(crate) verdict: &'a Verdict,
     pub(crate) note: &'a str,
+    pub(crate) step: Step,
 }
 
-/// Draws in place on a terminal, and prints every few seconds elsewhere.
+enum Output {
+    /// Draws in place.
+    Terminal,
+    /// Prints every few seconds, and at each new step.
+    Log,
+    /// Prints only notes and steps, to the standard error. The standard output is for the JSON report.
+    Steps,
+}
+
 pub(crate) struct Screen {
-    header: Header,
-    terminal: bool,
+    output: Output,
+    /// Lines between the top of the last frame and the cursor.
     drawn_lines: usize,
+    /// Frames since the last one that was printed.
     frames: u64,
+    /// Step and note of that frame.
+    printed: Option<(Step, String)>,
 }
 
 /// Frames for each one that is printed where there is no terminal.
-const FRAMES_PER_PRINT: u64 = 5;
+const FRAMES_PER_PRINT: u64 = 10;
 
-/// Longest line that most terminals do not wrap. A wrapped line would not be overwritten as a whole.
-const WIDTH: usize = 100;
+/// Longest line. Longer reasons continue on a second one.
+const WIDTH: usize = 80;
+
+const KEYS: &str = "  keys     l lose · f fail over · r return · c copy · b broker · Ctrl-C end";
+
+const LEFT_OUT: &str = "Orders were left out or skipped. Dropping stranded orders does that.";
 
 impl Screen {
-    /// Prints the header.
-    pub(crate) fn open(header: Header) -> Self {
-        let terminal = std::io::stdout().is_terminal();
-        let screen = Self { header, terminal, drawn_lines: 0, frames: 0 };
-        screen.introduce();
-        screen
+    /// Prints the header, unless the output is JSON.
+    pub(crate) fn open(header: &Header, json: bool) -> Self {
+        let output = match (json, std::io::stdout().is_terminal()) {
+            (true, _) => Output::Steps,
+            (false, true) => Output::Terminal,
+            (false, false) => Output::Log,
+        };
+        if !json {
+            introduce(header);
+        }
+        Self { output, drawn_lines: 0, frames: 0, printed: None }
     }
 
-    fn introduce(&self) {
-        let Header { regions: [source, target], rate, queues, address, token, token_file } = &self.header;
-        print(&format!(
-            "Causeway sandbox · two regions in this process, nothing leaves this machine\n\n  \
-             {:<8} RocketMQ {}   topic orders, {queues} queues, {} orders/s\n  \
-             {:<8} RocketMQ {}   topic orders\n  \
-             page     {address}/#token={token}\n  \
-             metrics  {address}/metrics    API {address}/v1    token in {token_file}\n",
-            source.0,
-            source.1,
-            grouped(*rate),
-            target.0,
-            target.1,
-        ));
+    /// The terminal has echoed a line, which moved the cursor down.
+    pub(crate) fn line_was_typed(&mut self) {
+        self.printed = None;
+        if self.drawn_lines > 0 && std::io::stdin().is_terminal() {
+            self.drawn_lines += 1;
+            // Erases the echo.
+            print("\u{1b}[A\u{1b}[2K\n");
+        }
     }
 
     pub(crate) fn draw(&mut self, live: &Live<'_>) {
-        self.frames += 1;
-        let (head, row) = table(live);
-        let verdict = verdict(live.verdict);
-        let bus =
-            format!("  bus      {BUS}: its rule has sent {} large shipped orders to a webhook", grouped(live.events));
-        if !self.terminal {
-            if self.frames % FRAMES_PER_PRINT == 1 {
-                print(&format!("{row}\n{verdict}\n{bus}"));
+        let shown = Some((live.step, live.note.to_owned()));
+        let is_new = self.printed != shown;
+        (self.printed, self.frames) = (shown, if is_new { 0 } else { self.frames + 1 });
+        let (mut lines, next) = (status(live), format!("  NEXT     {}", live.step));
+        match self.output {
+            Output::Steps if is_new => {
+                let _ = writeln!(std::io::stderr(), "{}", format!("  {}\n{next}", live.note).trim_start());
             }
-            return;
+            Output::Log if self.frames.is_multiple_of(FRAMES_PER_PRINT) => {
+                lines.retain(|line| !line.is_empty());
+                print(&format!("{}\n{next}\n\n", lines.join("\n")));
+            }
+            Output::Steps | Output::Log => {}
+            Output::Terminal => {
+                lines.extend([format!("\u{1b}[1m{next}\u{1b}[0m"), KEYS.to_owned()]);
+                let up = if self.drawn_lines > 0 { format!("\u{1b}[{}A", self.drawn_lines) } else { String::new() };
+                let text: String = lines.iter().map(|line| format!("\u{1b}[2K{line}\n")).collect();
+                // A wrapped line would not be overwritten as a whole, so wrapping is off within this one write.
+                print(&format!("\r{up}\u{1b}[?7l{text}\u{1b}[?7h"));
+                self.drawn_lines = lines.len();
+            }
         }
-        let Header { address, token_file, .. } = &self.header;
-        let why = live.stream.and_then(|stream| stream.condition.why.as_deref()).unwrap_or_default();
-        let lines = [
-            head,
-            row,
-            format!("  {why:.room$}", room = WIDTH - 2),
-            verdict,
-            bus,
-            String::new(),
-            "Try   b and Enter: stop or start the target region's broker · Ctrl-C: end".to_owned(),
-            format!("      cargo run -p causeway -- --address {address} --token-file {token_file} stream pause orders"),
-            live.note.to_owned(),
-        ];
-        let mut out = std::io::stdout().lock();
-        if self.drawn_lines > 0 {
-            let _ = write!(out, "\u{1b}[{}A", self.drawn_lines);
-        }
-        for line in &lines {
-            let _ = writeln!(out, "\u{1b}[2K{line}");
-        }
-        let _ = out.flush();
-        self.drawn_lines = lines.len();
     }
+}
+
+fn introduce(header: &Header) {
+    let Header { name_servers: [(first, first_address), (second, second_address)], address, token_file, .. } = header;
+    print(&format!(
+        "Causeway sandbox · two regions and a node in a third, all in this process\n\n  \
+         RocketMQ {first} {first_address}, {second} {second_address} (name servers)\n  \
+         topic    {ORDERS}: {} queues, {} orders/s, consumed by group {GROUP}\n  \
+         console  {address}/#token={}\n  \
+         metrics  {address}/metrics    API {address}/v1\n  \
+         command  cargo run -p causeway -- --address {address} --token-file {token_file} status\n\n",
+        header.queues,
+        grouped(header.rate),
+        header.token,
+    ));
 }
 
 fn print(text: &str) {
     let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "{text}");
+    let _ = out.write_all(text.as_bytes());
     let _ = out.flush();
 }
 
-fn table(live: &Live<'_>) -> (String, String) {
-    let unknown = || "unknown".to_owned();
-    let (state, rate, lag, behind, copied) = match live.stream {
-        None => ("no answer".to_owned(), unknown(), unknown(), unknown(), unknown()),
-        Some(stream) => {
-            let figures = &stream.figures;
-            (
-                stream.condition.label().to_owned(),
-                figures.copied_messages_per_second.map_or_else(unknown, |rate| format!("{rate:.0}/s")),
-                figures.lag_messages.map_or_else(unknown, |lag| format!("{} messages", grouped(lag))),
-                figures.lag_seconds.map_or_else(unknown, |seconds| format!("{seconds:.1} s")),
-                grouped(figures.copied_messages),
-            )
-        }
-    };
-    let head =
-        format!("  {:<8} {:<12} {:<10} {:<18} {:<9} {:<11} COPIED", "STREAM", "STATE", "RATE", "LAG", "BEHIND", "SENT");
-    let row =
-        format!("  {:<8} {state:<12} {rate:<10} {lag:<18} {behind:<9} {:<11} {copied}", "orders", grouped(live.sent),);
-    (head, row)
+/// The lines above the next step. Their number never changes.
+fn status(live: &Live<'_>) -> Vec<String> {
+    let Account { verdict, .. } = live.account;
+    let [sent, copied, not_copied, stranded, missing] =
+        [live.account.sent, live.account.copied(), verdict.not_copied_yet, live.account.stranded, verdict.missing]
+            .map(grouped);
+    let [consumed, waiting, skipped, repeated] =
+        [live.account.consumed, live.account.not_consumed_yet, live.account.skipped, live.account.repeated]
+            .map(grouped);
+    let [doubled, out_of_order, altered] = [verdict.doubled, verdict.out_of_order, verdict.altered].map(grouped);
+    let mut lines = Vec::from(Place::BOTH.map(|place| region(live, place)));
+    lines.push(format!("  link {LINK}  {}", live.link.map_or_else(|_| "unknown".to_owned(), figures)));
+    lines.extend(folded("           ", reason(live)));
+    lines.extend([
+        format!("  ledger   {sent} orders acknowledged"),
+        format!("           {copied} copied, {not_copied} not copied yet, {stranded} stranded, {missing} missing"),
+        format!("           {consumed} consumed, {waiting} not yet, {skipped} skipped; {repeated} repeated"),
+        format!("           byte by byte: {doubled} doubled, {out_of_order} out of order, {altered} altered"),
+        format!("  bus      {BUS} has sent {} large shipped orders to a webhook", grouped(live.events)),
+        String::new(),
+    ]);
+    lines.extend(folded("  ", live.note));
+    lines
 }
 
-fn verdict(verdict: &Verdict) -> String {
-    let mark = if verdict.is_clean() { "right so far" } else { "DIFFERENCES" };
-    let verified = grouped(verdict.verified);
-    format!("  verdict  {mark}: {verified} copies compared byte by byte, {}", differences(verdict))
+fn region(live: &Live<'_>, place: Place) -> String {
+    let role = if place == live.primary { "primary" } else { "standby" };
+    let state = match live.outage {
+        Some(Outage::Region(lost)) if lost == place => "LOST",
+        Some(Outage::Broker(stopped)) if stopped == place => "broker stopped",
+        _ if live.applications == Some(place) => "up, with the producer and the consumer group",
+        _ => "up",
+    };
+    format!("  {place:<8} {role}, {state}")
+}
+
+fn figures(link: &LinkView) -> String {
+    let (figures, unknown) = (&link.figures, || "unknown".to_owned());
+    format!(
+        "{}: rate {}, lag {}, RPO {}",
+        link.condition.label(),
+        figures.copied_messages_per_second.map_or_else(unknown, |rate| format!("{rate:.0}/s")),
+        figures.lag_messages.map_or_else(unknown, grouped),
+        figures.rpo_seconds.map_or_else(unknown, |seconds| format!("{seconds:.1} s")),
+    )
+}
+
+/// The reason for a state that the rest of the screen does not explain.
+fn reason<'a>(live: &Live<'a>) -> &'a str {
+    let link = match live.link {
+        Ok(link) => link,
+        Err(reason) => return reason,
+    };
+    let reason = match live.step {
+        Step::WaitForMove => link.operation.as_ref().and_then(|operation| operation.waits_for.as_deref()),
+        Step::WaitForStandby(_) => live.unprotected,
+        Step::Differences => Some(live.account.verdict.examples.first().map_or(LEFT_OUT, String::as_str)),
+        Step::Copy(_) => None,
+        _ if live.outage.is_some() => None,
+        _ => link.condition.why.as_deref(),
+    };
+    reason.unwrap_or_default()
+}
+
+/// Breaks a text between words into two lines. The rest is left out.
+fn folded(indent: &str, text: &str) -> [String; 2] {
+    let mut words = text.split_whitespace().peekable();
+    [(); 2].map(|()| {
+        let mut line = String::new();
+        while let Some(word) = words.next_if(|word| line.is_empty() || line.len() + word.len() < WIDTH) {
+            line.push_str(if line.is_empty() { indent } else { " " });
+            line.push_str(word);
+        }
+        line
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::comparison::Verdict;
+
+    #[test]
+    fn a_lost_region_and_its_orders_are_shown_within_the_width() {
+        let verdict = Verdict { not_copied_yet: 2_000, ..Verdict::default() };
+        let account = Account { sent: 1_002_500, verdict, stranded: 500, ..Account::default() };
+        let lines = status(&Live {
+            link: Err(&"no answer ".repeat(30)),
+            primary: Place::Hohhot,
+            outage: Some(Outage::Region(Place::Qingdao)),
+            applications: Some(Place::Hohhot),
+            unprotected: None,
+            account: &account,
+            events: 0,
+            note: "",
+            step: Step::CheckLink,
+        });
+        assert_eq!(lines[0], "  qingdao  standby, LOST");
+        assert_eq!(lines[2], "  link dr  unknown");
+        assert_eq!(lines[6].trim(), "1,000,000 copied, 2,000 not copied yet, 500 stranded, 0 missing");
+        assert!(lines.iter().all(|line| line.len() <= WIDTH), "{lines:#?}");
+    }
 }
