@@ -8,7 +8,7 @@ const NUMBERS = '"id": 1834567890123456789, "price": 1.10';
 const PATTERN = '{"data": {"systemProperties": {"TAGS": ["paid", 1834567890123456789, 1.10]}}}';
 
 async function ruleWithWebhook(user) {
-  await user.follow("Event buses");
+  await user.choose("Event buses");
   await user.press("New bus");
   await user.submit({ Name: "shop", "Instance that keeps its events": "hohhot" }, "Save", /shop/);
   await user.press("New rule");
@@ -29,7 +29,7 @@ async function ruleWithWebhook(user) {
   await user.check();
   await user.press("Cancel");
 
-  await user.follow("Event buses");
+  await user.choose("Event buses");
   await user.follow("Connections and allow-list");
   await user.press("Edit the allow-list");
   await user.submit({ "Allowed addresses": new URL(settings.webhook).host }, "Save", /127\.0\.0\.1/);
@@ -87,7 +87,7 @@ async function ruleWithWebhook(user) {
 }
 
 async function eventStream(user) {
-  await user.follow("Streams");
+  await user.choose("Streams");
   await user.follow("New stream");
   await user.press("Other sources and targets: Kafka, HTTP, databases");
   const source = { Instance: "qingdao", Topic: "payments", "Start with": "The oldest message that is kept" };

@@ -1,7 +1,6 @@
 // What people do in the console, one journey after the other on the same cluster.
 
-const os = require("node:os");
-const path = require("node:path");
+const { choresOfALink, messagesAfterAFailover } = require("./chores.js");
 const { run, settings } = require("./harness.js");
 const { linkWithStandby, failoverAndBack } = require("./links.js");
 const { User } = require("./user.js");
@@ -10,8 +9,10 @@ const JOURNEYS = {
   ...require("./streams.js"),
   ...require("./buses.js"),
   linkWithStandby,
+  choresOfALink,
   ...require("./migration.js"),
   failoverAndBack,
+  messagesAfterAFailover,
   ...require("./sites.js"),
   ...require("./people.js"),
 };
@@ -19,19 +20,12 @@ const JOURNEYS = {
 run(async (browser) => {
   const admin = await User.open(browser);
   for (const [name, journey] of Object.entries(JOURNEYS)) {
-    const began = Date.now();
     User.latest = admin;
-    try {
+    await User.explained(name, async () => {
       await journey(admin, browser, settings);
       await admin.check();
-    } catch (error) {
-      const { page, errors } = User.latest;
-      await page.screenshot({ path: path.join(os.tmpdir(), "causeway-console.png") });
-      console.log(`${name} failed at ${page.url()}:\n${await page.locator("body").innerText()}\n${errors.join("\n")}`);
-      throw error;
-    }
+    });
     admin.errors = [];
     admin.expected = [];
-    console.log(`${name}: ${Math.round((Date.now() - began) / 1000)} s`);
   }
 });

@@ -1,10 +1,10 @@
 // A link: made ready, failed over because its primary is lost, and switched back.
 
 const assert = require("node:assert/strict");
-const { ask } = require("./harness.js");
+const { ask, settings } = require("./harness.js");
 
 async function linkWithStandby(user) {
-  await user.follow("Links");
+  await user.choose("Links");
   await user.press("New link");
   await user.submit(
     { Name: "dr", Primary: "qingdao", Standby: "hohhot", Topics: "payments" },
@@ -26,9 +26,9 @@ async function linkWithStandby(user) {
   await ask("change a group");
   await user.press("Check again");
   await user.sees(/retryMaxTimes/);
-  await user.press("Align");
-  await user.confirm("Align", /takes over from qingdao/);
-  await user.sees("Aligned:");
+  await user.press("Sync settings");
+  await user.confirm("Sync settings", /takes over from qingdao/);
+  await user.sees("Synced:");
   await user.check();
   await user.press("Close");
   await user.sees("hohhot has the same settings as qingdao.");
@@ -49,6 +49,10 @@ async function linkWithStandby(user) {
   await user.follow("Failover readiness");
   await user.sees(/hohhot is (not )?ready to take over/);
   await user.check("readiness");
+
+  await user.choose("Protect a cluster");
+  await user.sees("Step 5 of 6: Rehearse a switchover");
+  await user.check("protect");
 }
 
 async function failoverAndBack(user) {
@@ -60,12 +64,17 @@ async function failoverAndBack(user) {
   await user.press("Review");
   await user.sees(/qingdao answers, so a switchover is safer/);
   assert.equal(await user.dialog.getByRole("button", { name: "Fail over", exact: true }).count(), 0);
-  await user.press("Back");
+  await user.press("Cancel");
+  await user.follow("Overview");
 
   // The nodes restart meanwhile.
   user.expectRefusal(/net::ERR_/);
   await ask("lose qingdao");
-  await user.sees("If qingdao is lost, fail over.");
+  await user.sees(/^qingdao has not answered for/);
+  await user.page.getByRole("link", { name: "Fail over to hohhot" }).waitFor();
+  await user.check("lost-region");
+  await user.follow("Fail over to hohhot");
+  await user.dialog.waitFor();
   await user.press("Review");
   await user.sees("What will happen");
   await user.check("failover");
@@ -76,31 +85,27 @@ async function failoverAndBack(user) {
   await user.check();
   await user.confirm("Fail over", /hohhot/, "dr");
   await user.sees("Start producers and consumers with the name servers of hohhot.");
+  await user.dialog.getByText(settings.hohhot).waitFor();
   await user.press("Close");
-  await user.sees("hohhot takes producers now.");
+  await user.sees("Step 3 of 5: Get a standby again");
   await ask("produce at hohhot");
-  await user.check();
+  await user.check("recover");
 
-  await ask("return qingdao");
-  await user.follow("Decide");
   // The broker may not have registered yet.
   user.expectRefusal(/50\d.*\/divergence/);
-  for (let tries = 0; (await user.page.getByText("Only qingdao has these: 6 messages.").count()) === 0; tries += 1) {
-    assert.ok(tries < 60, "no divergence");
-    await user.page.waitForTimeout(1000);
-    await user.press("Check again");
-    await user.seesNo("Asking both instances …");
-  }
-  await user.check("left-behind");
+  await ask("return qingdao");
+  await user.sees("Only qingdao has these: 6 messages.");
+  await user.check("stranded");
   await user.press("Copy them");
   await user.finish("Copy them", /qingdao/);
-  await user.sees("Nothing waits for a decision.");
   assert.equal(await ask("copies", ["payments", 50]), 50);
+  // All nodes are now beside the primary.
+  await user.sees("Step 5 of 5: Check that it is ready");
+  await user.sees(/3 of 3 voters/);
+  await user.visit("links/dr?tab=divergence");
+  await user.sees("Nothing waits for a decision.");
 
-  await user.page
-    .getByRole("navigation", { name: "Parts of this page" })
-    .getByRole("link", { name: "Streams" })
-    .click();
+  await user.visit("links/dr");
   await user.page.getByRole("heading", { name: "dr running" }).waitFor();
   await user.press("Switch over to qingdao");
   await user.submit({ "Seconds for producers to notice": "6" }, "Switch over", /hohhot/, "dr");

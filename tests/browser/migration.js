@@ -6,7 +6,7 @@ const { ask } = require("./harness.js");
 
 async function migrationThatIsNotFinished(user) {
   await ask("send a delayed message");
-  await user.follow("Migration");
+  await user.follow("Migrate");
   await user.fill({ "Instance to leave": "qingdao", "Instance to move to": "hohhot" });
   // A small cluster is read within the first request.
   const progress = { message: "reading the queues of qingdao", done: 1, total: 2 };
@@ -21,14 +21,12 @@ async function migrationThatIsNotFinished(user) {
   await user.sees("delayed messages are copied only when they are due");
   await user.page.getByRole("row", { name: /^payments normal, delayed billing/ }).waitFor();
   await user.page.unroute(/:assess$/);
-  await user.check();
+  await user.check("migrate");
   const [file] = await Promise.all([user.page.waitForEvent("download"), user.press("Download for causeway apply")]);
   const topics = JSON.parse(fs.readFileSync(await file.path())).links.flatMap((link) => link.topics.include);
   assert.ok(topics.includes("orders") && !topics.includes("payments"), `payments has a link: ${topics}`);
 
-  await user.follow("After the move");
-  await user.sees("Only these links");
-  await user.fill({ "Instance to leave": "qingdao" });
+  await user.page.getByRole("heading", { name: "Finish" }).click();
   await user.press("Check what remains");
   await user.sees("qingdao is still needed.");
   await user.sees(/1 delayed message for topic payments; the wait ends by/);

@@ -7,7 +7,7 @@ const { User } = require("./user.js");
 
 // Each view, and something that it shows when it has loaded.
 const VIEWS = [
-  ["", ".crossing"],
+  ["", ".arrow"],
   ["streams", "table"],
   ["streams/paid-orders", "table"],
   ["streams/-/new", "form"],
@@ -15,7 +15,9 @@ const VIEWS = [
   ["links/dr", "table"],
   ["links/dr?tab=readiness", ".findings"],
   ["links/dr?tab=groups", "table"],
-  ["migration?old=qingdao&new=hohhot", ".findings"],
+  ["protect", ".journey"],
+  ["recover", ".journey"],
+  ["migration?old=hohhot&new=qingdao", ".findings"],
   ["migration?tab=finish&old=qingdao", ".findings"],
   ["buses", "table"],
   ["buses/shop", "table"],
@@ -42,7 +44,7 @@ async function show(user, view, loaded) {
 }
 
 async function administration(user) {
-  await user.follow("Networks");
+  await user.choose("Networks");
   await user.press("New network");
   await user.submit(
     {
@@ -63,7 +65,7 @@ async function administration(user) {
   await user.submit({ Name: "limited", "Allowed addresses": "10.0.0.0/16" }, "Save", /limited/);
   await user.check("networks");
 
-  await user.follow("Nodes");
+  await user.choose("Nodes");
   await user.press("Drain node-3");
   await user.finish("Drain", /node-3/);
   await user.page.getByRole("row", { name: /^node-3 .* drained/ }).waitFor();
@@ -76,7 +78,7 @@ async function administration(user) {
   await user.sees("causeway cluster join --peer 127.0.0.1:");
   await user.press("Close");
 
-  await user.follow("Streams");
+  await user.choose("Streams");
   await user.fill({ Search: "PAYMENTS", Order: "Most urgent first" });
   await user.seesNo("paid-orders");
   await user.page.reload();
@@ -161,7 +163,7 @@ async function editsKeepTheRest(user) {
 }
 
 async function scopedUser(admin, browser) {
-  await admin.follow("Users");
+  await admin.choose("Users");
   await admin.press("New user");
   await admin.fill({
     Name: "ann",
@@ -183,8 +185,9 @@ async function scopedUser(admin, browser) {
   await ann.page.goto(settings.url);
   await ann.signIn("ann", token);
   await ann.sees("The stream is running");
+  await ann.choose("Nodes");
   const sections = await ann.page.getByRole("navigation", { name: "Sections" }).getByRole("link").allInnerTexts();
-  assert.deepEqual(sections, ["Overview", "Streams", "Links", "Sites", "Messages", "Instances", "Networks", "Nodes"]);
+  assert.deepEqual(sections, ["Overview", "Protect", "Integrate", "Administer", "Instances", "Networks", "Nodes"]);
   for (const [view, loaded] of [
     ["", "table"],
     ["streams", "table"],
@@ -206,10 +209,10 @@ async function scopedUser(admin, browser) {
   await ann.finish("Resume", /paid-orders/);
   await ann.check();
 
-  await admin.follow("Audit");
+  await admin.choose("Audit");
   await admin.page.getByRole("row", { name: /ann.*pause.*paid-orders/ }).waitFor();
   await admin.check("audit");
-  await admin.follow("Users");
+  await admin.choose("Users");
   await admin.press("Revoke token ann");
   await admin.finish("Revoke", /stops working/);
   await ann.page.getByRole("heading", { name: "Sign in" }).waitFor();
@@ -280,18 +283,6 @@ async function singleSignOn(admin, browser) {
   provider.close();
 }
 
-// Runs of English words that a missing translation would leave. Code is English, and past events quote brokers.
-function english(user) {
-  return user.page.evaluate(() => {
-    const copy = document.body.cloneNode(true);
-    copy.querySelectorAll("code, pre, noscript, .events .aside").forEach((node) => node.remove());
-    const texts = [...copy.querySelectorAll("*")].flatMap((node) =>
-      [...node.childNodes].filter((child) => child.data).map((child) => child.data),
-    );
-    return texts.filter((text) => /(\b[a-z]+ ){2}[a-z]+\b/i.test(text.replace(/causeway( [a-z-]+)+/g, "")));
-  });
-}
-
 async function chinese(_, browser) {
   const user = await User.open(browser, { locale: "zh-CN" });
   await user.page.goto(`${settings.url}/#token=${settings.token}`);
@@ -300,18 +291,18 @@ async function chinese(_, browser) {
   const left = [];
   for (const [view, loaded] of VIEWS) {
     await show(user, view, loaded);
-    left.push(...(await english(user)));
+    left.push(...(await user.english()));
     await user.check({ "": "zh-overview", "links/dr?tab=readiness": "zh-readiness" }[view]);
   }
   // A plan and a refusal, whose sentences come from the node.
   await show(user, "streams/paid-orders", "table");
   await user.press("暂停");
   await user.dialog.locator(".sentences").waitFor();
-  left.push(...(await english(user)));
+  left.push(...(await user.english()));
   user.expectRefusal(/404.*\/v1\/streams\/none/);
   await user.visit("streams/none");
   await user.sees("CWY-0105");
-  left.push(...(await english(user)));
+  left.push(...(await user.english()));
   assert.deepEqual(left, []);
   await user.page.goto(`${settings.url}/errors/CWY-0406`);
   await user.sees("处理方法");
@@ -340,7 +331,7 @@ async function keyboard(user) {
   const focused = () => user.page.evaluate(() => document.activeElement.innerText);
   const tabTo = async (label) => {
     for (let presses = 0; (await focused()) !== label; presses += 1) {
-      assert.ok(presses < 40, `Tab does not reach ${label}`);
+      assert.ok(presses < 50, `Tab does not reach ${label}`);
       await user.page.keyboard.press("Tab");
     }
   };

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { ask } = require("./harness.js");
 
 async function siteWithAnAbortedSwitchover(user) {
-  await user.follow("Sites");
+  await user.choose("Sites");
   await user.press("New site");
   await user.submit({ Name: "east", Stages: "dr" }, "Save", /site east would be created/);
   await user.sees("Links at home: 1 of 1");

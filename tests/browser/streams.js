@@ -106,7 +106,7 @@ async function firstStream(user) {
 
 async function messages(user) {
   const find = async (values) => {
-    await user.follow("Messages");
+    await user.choose("Messages");
     await user.seesNo(/ @ /);
     await user.fill(values);
     await user.press("Search");
@@ -155,7 +155,7 @@ async function fault(user) {
   await user.finish("Skip", /1 message will be skipped for good/);
   await user.page.getByRole("heading", { name: "paid-orders running" }).waitFor();
   assert.equal(await ask("copies", ["paid-orders", 21]), 21, "the message behind it follows");
-  await user.follow("Audit");
+  await user.choose("Audit");
   await user.fill({ Search: "resolve" });
   await user.page.getByRole("row", { name: /admin.*resolve.*paid-orders/ }).waitFor();
 }

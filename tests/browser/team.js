@@ -14,7 +14,7 @@ async function journey(user) {
     await page.locator("#password").fill(settings.password);
     await page.keyboard.press("Enter");
   }
-  await user.follow("Event buses");
+  await user.choose("Event buses");
   await user.sees("No bus yet.");
   assert.ok((await user.context.cookies()).find(({ name }) => name.includes("causeway-session")).secure);
   await user.press("New bus");

@@ -2,17 +2,21 @@
 //!
 //! All clients share one survey of the streams. Each only selects its page from it.
 
+mod map;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use actix_web::web::{Bytes, Data};
 use actix_web::{HttpRequest, HttpResponse};
-use causeway_api::overview::{Flow, Overview, OverviewQuery, ShownState, StreamOrder, Totals};
+use causeway_api::overview::{Flow, Map, Overview, OverviewQuery, ShownState, StreamOrder, Totals};
 use causeway_api::status::{RaftStatus, StatusQuery, StreamStatus};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::state::State;
+use causeway_dr::headline::{self, Situation};
+use causeway_dr::health::Observed;
 use causeway_dr::summary;
 use causeway_replication::clock;
 use causeway_runtime::status::survey::survey;
@@ -28,7 +32,7 @@ use crate::http::routing::Route;
 use crate::http::routing::schema::OverviewEvent;
 use crate::http::{language, reasons};
 use crate::state::AppState;
-use crate::state::looks::{ClientSlot, Row, Survey};
+use crate::state::looks::{ClientSlot, Row, Sums, Survey};
 use crate::state::shared_status::{STREAMS_A_SECOND, revision};
 use crate::streams::status::{statuses, total_rate, worst_rpo};
 
@@ -59,6 +63,8 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     }
     query.search = query.search.trim().to_lowercase();
     if !query.watch {
+        map::ask_instances(&site, false);
+        map::await_answers(&site).await;
         return Ok(json(&overview(&site, &current(&site), &who, &query)));
     }
     let watcher = Watcher {
@@ -95,6 +101,7 @@ impl Watcher {
     /// The next event. None when the node stops or the credentials end.
     async fn next(&mut self) -> Option<Bytes> {
         while !self.site.looks.are_over() {
+            map::ask_instances(&self.site, true);
             let survey = current(&self.site);
             if self.sent.replace(survey.taken) != Some(survey.taken) {
                 let who = self.site.identity(&self.credentials)?;
@@ -121,7 +128,7 @@ fn current(site: &AppState) -> Arc<Survey> {
     let is_fresh = |survey: &&Arc<Survey>| {
         let is_changed = revision(&survey.view) != revision(&view);
         let lifetime = Duration::from_secs(1).saturating_mul(seconds.saturating_add(u32::from(!is_changed)));
-        survey.taken.elapsed() < lifetime.saturating_sub(POLL_INTERVAL / 10)
+        survey.taken.elapsed() < lifetime.saturating_sub(POLL_INTERVAL / 10) && survey.health == site.health.revision()
     };
     if let Some(survey) = latest.as_ref().filter(is_fresh) {
         return Arc::clone(survey);
@@ -143,19 +150,27 @@ fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
         Row { text: text.to_lowercase(), link: stream.link.as_ref().map(|member| member.link.clone()), status }
     };
     let rows: Vec<Row> = statuses.into_iter().zip(view.streams.values()).map(row).collect();
-    let by_link = summary::by_link(surveys);
+    let (health, now) = (site.health.revision(), tokio::time::Instant::now());
+    let observe = |name: &Name| (name.clone(), Observed::of(&view, name, site.health.answer(name, now), &surveys));
+    let observed: BTreeMap<Name, Observed> = view.instances.keys().map(observe).collect();
+    let mut by_link = summary::by_link(surveys);
     let shown = |link: &causeway_core::link::Link| {
         summary::shown_with(&context.dr(), &view, link, by_link.get(&link.spec.name).map_or(&[][..], Vec::as_slice))
     };
     let links = view.links.values().map(shown).collect();
+    let causes = view.links.iter().flat_map(|(name, link)| {
+        headline::of_link(&context.dr(), &view, (link, by_link.remove(name).unwrap_or_default()), &observed)
+    });
+    let causes = causes.collect();
     drop(by_link);
     let readers = view
         .readers
         .iter()
         .filter_map(|(id, reader)| Some((id.clone(), causeway_bus::status::of(&view, id, reader)?.state)))
         .collect();
-    let sums = sums(&rows.iter().collect::<Vec<_>>());
-    Survey { taken: Instant::now(), at, nodes: nodes::shown(context), view, rows, sums, links, readers, events }
+    let sums = sums(&view, &Vec::from_iter(&rows), &Vec::from_iter(view.links.values()));
+    let (taken, nodes, instances) = (Instant::now(), nodes::shown(context), map::instances(site, &view, &observed));
+    Survey { taken, at, health, nodes, instances, view, rows, sums, links, causes, readers, events }
 }
 
 fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQuery) -> Overview {
@@ -164,15 +179,29 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
         who.sees_everything() || view.streams.get(name).is_some_and(|stream| who.includes_stream(view, stream))
     };
     let mut rows: Vec<&Row> = survey.rows.iter().filter(|row| is_seen(&row.status.name)).collect();
-    let (totals, flows) = if who.sees_everything() { survey.sums.clone() } else { sums(&rows) };
+    let seen = (!who.sees_everything()).then(|| who.links(view));
+    let sees_link = |name: &Name| seen.as_ref().is_none_or(|seen| seen.contains(name));
+    let own_links = Vec::from_iter(view.links.values().filter(|link| sees_link(&link.spec.name)));
+    let Sums { totals, flows, arrows } =
+        if who.sees_everything() { survey.sums.clone() } else { sums(view, &rows, &own_links) };
+    let first = |state| rows.iter().copied().map(|row| &row.status).find(|status| ShownState::of(status) == state);
+    let (faulted, blocked) = (first(ShownState::Faulted), first(ShownState::Blocked));
+    let mut map = Map { instances: survey.instances.clone(), arrows };
+    map::assign_roles(&mut map.instances, &own_links);
+    let mut causes = survey.causes.clone();
+    causes.retain(|cause| cause.link.as_ref().is_some_and(sees_link));
     rows.retain(|row| selects(query, row));
     sort(&mut rows, query.order);
     let page = rows.iter().skip(usize::try_from(query.skip).unwrap_or(usize::MAX));
     let mut links = survey.links.clone();
     links.retain(|link| query.link.as_ref().is_none_or(|name| link.name.as_str() == name));
     if !who.sees_everything() {
-        let seen = who.links(view);
-        links.retain(|link| seen.contains(&link.name));
+        links.retain(|link| sees_link(&link.name));
+        map.instances.iter_mut().for_each(|instance| instance.clients = None);
+        // The name of a site is not theirs to know, and its command not theirs to run.
+        for cause in causes.iter_mut().filter(|cause| cause.site.as_ref().is_some_and(|site| !who.includes(site))) {
+            (cause.site, cause.advice) = (None, None);
+        }
         // The reasons can name other streams. `GET /v1/links/NAME` has them without those names.
         links.iter_mut().for_each(|link| link.left_out.clear());
     }
@@ -183,7 +212,20 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
         open_dead_letters += reader.open_dead_letters();
         losing_readers += usize::from(reader.extensions.lost_at.is_some_and(|at| survey.at.0 - at.0 < RECENT_LOSS));
     }
+    let situation = Situation {
+        now: survey.at,
+        no_majority: site.context.cluster.no_majority(),
+        map: &map,
+        totals: &totals,
+        faulted,
+        blocked,
+        readers: &readers,
+        open_dead_letters,
+        has_lost_events: losing_readers > 0,
+    };
     Overview {
+        causes: situation.causes(causes),
+        map,
         at: survey.at,
         revision: revision(view),
         node: status::node(&site.context),
@@ -228,8 +270,7 @@ fn failed(stream: &StreamStatus) -> u64 {
     stream.figures.dead_letter_messages.saturating_add(parked)
 }
 
-/// Totals of all rows, and of each pair of regions.
-fn sums(rows: &[&Row]) -> (Totals, Vec<Flow>) {
+fn sums(view: &State, rows: &[&Row], links: &[&causeway_core::link::Link]) -> Sums {
     let mut by_regions: BTreeMap<(&Name, &Name), Vec<&Row>> = BTreeMap::new();
     for row in rows {
         by_regions.entry((&row.status.source.region, &row.status.target.region)).or_default().push(row);
@@ -239,7 +280,7 @@ fn sums(rows: &[&Row]) -> (Totals, Vec<Flow>) {
         target_region: target.clone(),
         totals: totals(&rows),
     });
-    (totals(rows), flows.collect())
+    Sums { totals: totals(rows), flows: flows.collect(), arrows: map::arrows(view, rows, links) }
 }
 
 fn totals(rows: &[&Row]) -> Totals {
@@ -290,6 +331,24 @@ mod tests {
             let totals = &overview["totals"];
             assert_eq!((&totals["streams"], &totals["lag_messages"]), (&json!(3), &Value::Null));
         }
+    }
+
+    #[actix_web::test]
+    async fn a_single_request_finds_out_that_instances_do_not_answer() {
+        let asks =
+            [&[][..], &[("Causeway-Language", "zh")]].map(|headers| Ask(Method::GET, "/v1/overview", None, headers));
+        let answers = run(&Fixture::with_a_link(), asks.into()).await;
+        let (overview, fields) = (&answers[0].2, ["name", "primary", "standby", "health"]);
+        let instances =
+            overview["map"]["instances"].as_array().unwrap().iter().map(|at| fields.map(|field| &at[field]));
+        assert_eq!(
+            json!(Vec::from_iter(instances)),
+            json!([["hohhot", false, true, "down"], ["qingdao", true, false, "down"]])
+        );
+        let [arrow] = overview["map"]["arrows"].as_array().unwrap().as_slice() else { panic!("{overview:#}") };
+        assert_eq!((&arrow["links"], &arrow["totals"]["streams"]), (&json!(["dr"]), &json!(3)));
+        assert_eq!(overview["causes"][0]["kind"], "instance_away", "{overview:#}");
+        assert!(!answers[1].2["causes"][0]["message"].as_str().unwrap().is_ascii());
     }
 
     #[actix_web::test]

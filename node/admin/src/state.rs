@@ -32,6 +32,7 @@ use causeway_core::outcome::Outcome;
 use causeway_core::partition::PartitionId;
 use causeway_core::state::State;
 use causeway_dr::context::{Context, Membership};
+use causeway_dr::health::HealthBoard;
 use causeway_dr::links::board::LinkBoard;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::secrets::SecretStore;
@@ -201,6 +202,7 @@ pub(super) struct AppState {
     /// True once all running nodes have reached this process.
     pub(super) was_reached: AtomicBool,
     pub(super) exposures: Mutex<Exposures>,
+    pub(super) health: HealthBoard,
     pub(super) assessments: readings::Readings<Assessment>,
     pub(super) accounts: readings::Readings<MigrationAccount>,
     /// Snapshots for clients of `/v1/watch`.
@@ -230,6 +232,7 @@ impl AppState {
             bus_history: Mutex::default(),
             was_reached: AtomicBool::default(),
             exposures: Mutex::default(),
+            health: HealthBoard::default(),
             assessments: Default::default(),
             accounts: Default::default(),
             looks: Arc::default(),

@@ -55,6 +55,7 @@ pub mod readiness;
 pub mod rule;
 pub mod session;
 pub mod site;
+pub mod situation;
 pub mod status;
 pub mod stream;
 pub mod topic_move;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::link::LinkView;
 use crate::node::NodeView;
+use crate::situation::{Cause, MapInstance};
 use crate::status::{EventView, NodeStatus, RaftStatus, StreamStatus};
 
 /// A state as people see it.
@@ -104,6 +105,12 @@ pub struct Overview {
     pub nodes: Vec<NodeView>,
     /// Number of registered instances.
     pub instances: usize,
+    /// Up to ten causes of the present state. The first is the headline.
+    #[serde(default)]
+    pub causes: Vec<Cause>,
+    /// Instances, and what is copied between them.
+    #[serde(default)]
+    pub map: Map,
     /// Totals of all streams.
     pub totals: Totals,
     /// Totals for each pair of regions that a stream connects.
@@ -154,6 +161,30 @@ pub struct Flow {
     pub source_region: Name,
     /// Region of their targets.
     pub target_region: Name,
+    /// Their totals.
+    pub totals: Totals,
+}
+
+/// Instances, and what is copied between them.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "InstanceMap"))]
+pub struct Map {
+    /// Each instance once, by name.
+    pub instances: Vec<MapInstance>,
+    /// One for each source and target. The way back of a one-way link has none.
+    pub arrows: Vec<Arrow>,
+}
+
+/// The streams from one instance to another.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Arrow {
+    /// Their source.
+    pub source: Name,
+    /// Their target.
+    pub target: Name,
+    /// The links that copy this way.
+    pub links: Vec<Name>,
     /// Their totals.
     pub totals: Totals,
 }

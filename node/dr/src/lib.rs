@@ -6,9 +6,9 @@
 //! 2. [`topics`], [`offsets`], [`settings`] and [`delayed`]: background work that keeps the standby ready
 //! 3. [`context`]; [`loss`], [`summary`], [`group_list`], [`drills`], [`clients`], [`own_offsets`] and [`roll_call`],
 //!    which describe a link
-//! 4. [`observe`] reads facts, and the [`judge`] turns them into findings and verdicts
-//! 5. [`readiness`], [`moves`], [`sites`], [`failover_rule`], [`monitor`] and [`migration`] ask the judge;
-//!    [`settings_sync`] aligns settings
+//! 4. [`health`] and [`observe`] read facts, and the [`judge`] turns them into findings and verdicts
+//! 5. [`readiness`], [`moves`], [`sites`], [`failover_rule`], [`monitor`], [`headline`] and [`migration`] ask the
+//!    judge; [`settings_sync`] aligns settings
 //!
 //! It knows neither HTTP nor users. Callers pass the part of the state that a user may see.
 
@@ -19,6 +19,8 @@ pub mod delayed;
 pub mod drills;
 pub mod failover_rule;
 pub mod group_list;
+pub mod headline;
+pub mod health;
 pub mod judge;
 pub mod links;
 pub mod loss;

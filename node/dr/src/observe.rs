@@ -24,6 +24,7 @@ use crate::clients::{Clients, name_servers};
 use crate::context::{Asker, Context};
 use crate::delayed::backlog::{self, Waiting};
 use crate::group_list::{self, Groups};
+use crate::health::Observed;
 use crate::links::board;
 use crate::links::content;
 use crate::links::liveness::{answering_brokers, in_time};
@@ -76,6 +77,28 @@ impl Liveness {
             .into_iter()
             .map(|at| async move { (at.clone(), answering_brokers(&context.instances, whole, at).await) });
         Self(join_all(asked).await.into_iter().collect())
+    }
+
+    /// Asks nothing. Leaves out the instances whose health is not known.
+    pub(crate) fn observed(instances: &BTreeMap<Name, Observed>) -> Self {
+        let known = instances.iter().filter_map(|(name, observed)| match observed {
+            Observed::Answers(brokers) => Some((name.clone(), Ok(brokers.clone()))),
+            Observed::Silent(failure, _) => Some((name.clone(), Err(failure.clone()))),
+            Observed::Unknown(_) => None,
+        });
+        Self(known.collect())
+    }
+
+    /// The facts of a link that need no further request.
+    pub(crate) fn facts(&self, whole: &State, link: &Link) -> InstanceFacts {
+        let mut before = whole.links_before(link).into_iter().map(|before| &before.primary);
+        InstanceFacts {
+            silent_at_primary: self.silent(whole, link, &link.primary),
+            silent_at_standby: self.silent(whole, link, link.standby()),
+            silent_with_delayed: self.silent_with_delayed(whole, link),
+            alive_before: before.find(|at| self.answers(at)).cloned(),
+            ..InstanceFacts::default()
+        }
     }
 
     fn answers(&self, at: &Name) -> bool {
@@ -137,6 +160,8 @@ pub struct NodeFacts<'a> {
     pub streams: Vec<StreamSurvey<'a>>,
     /// Messages a second that the streams from the primary have recently passed.
     pub rate: f64,
+    /// Their lag when it was last measured. Only read if the primary is silent.
+    pub last_lag: Option<u64>,
     /// Result of the last search for topics.
     pub topics: board::Findings,
     /// Reason why topics cannot be compared.
@@ -176,12 +201,23 @@ pub struct InstanceFacts {
 impl<'a> Facts<'a> {
     /// Asks no instance.
     pub fn in_memory(context: &Context, asker: Asker<'a>, link: &'a Link) -> Self {
+        let streams = asker.view.streams_of_link(&link.spec.name);
+        Self::surveyed(context, asker, link, streams.map(|one| survey_one(asker.view, &context.board, one)).collect())
+    }
+
+    /// The same for a caller that has surveyed the streams of the link.
+    pub(crate) fn surveyed(
+        context: &Context,
+        asker: Asker<'a>,
+        link: &'a Link,
+        streams: Vec<StreamSurvey<'a>>,
+    ) -> Self {
         let (Asker { whole, view, .. }, reports) = (asker, context.nodes.all());
-        let streams = view.streams_of_link(&link.spec.name).map(|stream| survey_one(view, &context.board, stream));
         let rates = view.selected_streams_from(link, &link.primary).filter_map(|stream| context.rates.rates(stream.id));
         let node = NodeFacts {
             rate: rates.map(|rates| rates.handled_messages).sum(),
-            streams: streams.collect(),
+            streams,
+            last_lag: None,
             topics: summary::findings(context, view, link),
             comparison: context.links.comparison(link.id),
             rule_obstacle: context.links.rule_obstacle(link.id),
@@ -208,14 +244,7 @@ impl<'a> Facts<'a> {
         failover: Option<Instant>,
     ) -> Self {
         let (pool, whole, (from, to)) = (&context.instances, asker.whole, (&link.primary, link.standby()));
-        let mut before = whole.links_before(link).into_iter().map(|before| &before.primary);
-        let mut read = InstanceFacts {
-            silent_at_primary: liveness.silent(whole, link, from),
-            silent_at_standby: liveness.silent(whole, link, to),
-            silent_with_delayed: liveness.silent_with_delayed(whole, link),
-            alive_before: before.find(|at| liveness.answers(at)).cloned(),
-            ..InstanceFacts::default()
-        };
+        let mut read = liveness.facts(whole, link);
         let asks_primary = read.silent_at_primary.known().is_some_and(|silent| silent.is_empty() || failover.is_none());
         let (asks_standby, deadline) = (liveness.answers(to), failover.unwrap_or_else(|| Instant::now() + TIMEOUT));
         let standby = async {
@@ -246,7 +275,11 @@ impl<'a> Facts<'a> {
             }
         };
         tokio::join!(standby, primary, both);
-        Self { instances: read, ..Self::in_memory(context, asker, link) }
+        let mut facts = Self { instances: read, ..Self::in_memory(context, asker, link) };
+        if !asks_primary {
+            facts.node.last_lag = facts.outgoing().map(|stream| context.rates.last_lag(stream.committed.id)).sum();
+        }
+        facts
     }
 
     /// Known clients of the primary.

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use causeway_api::InstanceView;
 use causeway_api::link::{Divergence, DivergentQueue, LinkView};
+use causeway_api::moves::{MoveList, MoveRecordView};
 use causeway_api::operation::OperationView;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::format::{counted, time};
+use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
 use serde_json::Value;
@@ -115,6 +118,7 @@ fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Re
     }
     if primary == *to && (is_usable || is_abort) {
         if !is_abort {
+            tell_applications(session, &name, &primary);
             session.screen.remark(format!("see which applications arrive: causeway link moves {name} --wait"));
         }
         return Ok(Exit::Done);
@@ -127,6 +131,27 @@ fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Re
     };
     // Scripts tell a move that was turned back from one that was refused by the exit code.
     Err(Failure { exit: Exit::Failed, ..Failure::new(ErrorCode::CannotSwitch, why).advise(advice) })
+}
+
+/// Shows the addresses that applications need now, and which messages a failover has left behind. The move has
+/// succeeded, so a failed request only leaves out its line.
+fn tell_applications(session: &mut Session, link: &Name, primary: &Name) {
+    let instance = session.api.get(&format!("/v1/instances/{primary}"));
+    if let Ok(InstanceView { rocketmq, .. }) = instance.and_then(|answer| session.api.read(&answer)) {
+        let servers = rocketmq.name_servers.join(";");
+        if !servers.is_empty() {
+            session.screen.line(format!("start applications that do not follow with these name servers: {servers}"));
+        }
+    }
+    let moves = session.api.get(&format!("{}/moves", path(link.as_str())));
+    let latest =
+        moves.and_then(|answer| session.api.read::<MoveList>(&answer)).unwrap_or_default().items.into_iter().next();
+    if let Some(MoveRecordView { kind: OperationKind::Failover, from, began, lost_seconds: Some(lost @ 1..), .. }) =
+        latest
+    {
+        let since = time(Timestamp(began.0.saturating_sub_unsigned(lost.saturating_mul(1_000))));
+        session.screen.line(format!("messages that {from} stored after {since} may be stranded there"));
+    }
 }
 
 /// Shows the messages that only one instance contains.
@@ -166,7 +191,7 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     if queues.is_empty() {
         let link: LinkView = session.api.read(&session.api.get(&path(name))?)?;
         if link.undecided {
-            session.screen.line(format!("let the link continue: causeway link divergence {name} --copy"));
+            session.screen.line(format!("let the link continue: causeway link stranded {name} --copy"));
         }
         return Ok(Exit::Done);
     }
@@ -190,23 +215,20 @@ pub fn divergence(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     if has_more {
         session.screen.line("there is more behind that");
     }
-    session.screen.line(format!("copy it: causeway link divergence {name} --copy"));
-    session.screen.line(format!("skip it for good: causeway link divergence {name} --drop"));
+    session.screen.line(format!("copy it: causeway link stranded {name} --copy"));
+    session.screen.line(format!("skip it for good: causeway link stranded {name} --skip"));
     Ok(Exit::Done)
 }
 
 /// Formats an operation as one line.
 pub fn line(operation: &OperationView) -> String {
-    let OperationView { kind, to, step, waits_for, lost_seconds, .. } = operation;
+    let OperationView { kind, to, step, waits_for, .. } = operation;
     let why = waits_for.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let lost = lost_seconds.map(|seconds| format!(" (lost: at most the last {seconds} s)")).unwrap_or_default();
-    format!("{kind} to {to}{lost}, {}{why}", word(step))
+    format!("{kind} to {to}, {}{why}", word(step))
 }
 
 #[cfg(test)]
 mod tests {
-    use causeway_core::ids::Timestamp;
-
     use super::*;
 
     #[test]
@@ -222,7 +244,7 @@ mod tests {
             advice: None,
         };
         assert_eq!(line(&operation), "switchover to hohhot, draining: producers still send");
-        (operation.kind, operation.waits_for, operation.lost_seconds) = (OperationKind::Failover, None, Some(3));
-        assert_eq!(line(&operation), "failover to hohhot (lost: at most the last 3 s), draining");
+        (operation.kind, operation.waits_for) = (OperationKind::Failover, None);
+        assert_eq!(line(&operation), "failover to hohhot, draining");
     }
 }

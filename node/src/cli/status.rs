@@ -1,18 +1,25 @@
-//! `causeway status`: current state of all streams.
+//! `causeway status`: the worst cause with its next step, and the current state of all streams.
 
+use std::time::Duration;
+
+use causeway_api::situation::{Cause, Severity};
 use causeway_api::{StatusAnswer, StreamStatus};
 use causeway_core::format::{ago, bytes, grouped, or_unknown, rate, seconds_or_unknown};
 
 use crate::cli::Session;
 use crate::cli::args::Format;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::language::own;
+use crate::cli::language::{own, translate};
 use crate::cli::nodes::{about, removal, tasks, unfinished};
+use crate::cli::screen::Line;
 use crate::cli::stream_text::{behind, catch_up, catch_up_details, failed, lag, reason, shown};
-use crate::cli::table::{Cell, Column, Table, Tone};
+use crate::cli::table::{Cell, Column, Table, Tone, wrap};
 
 /// API path of the whole status.
 pub const PATH: &str = "/v1/status";
+
+/// Longer than the node waits for instances.
+const HEADLINE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Shows the status once.
 ///
@@ -25,6 +32,9 @@ pub fn once(session: &mut Session) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let status: StatusAnswer = session.api.read(&answer)?;
+    for line in headline(session, HEADLINE_TIMEOUT) {
+        session.screen.painted(&line);
+    }
     session.screen.line(title(&status));
     for line in about(&status).into_iter().chain(removal(status.raft.removed.as_deref())) {
         session.screen.line(line);
@@ -46,6 +56,32 @@ pub fn once(session: &mut Session) -> Result<Exit, Failure> {
         crate::cli::bus::text::show_readers(session, &readers);
     }
     Ok(Exit::Done)
+}
+
+/// The worst cause with its next step, the further causes, and an empty line. Nothing if the node does not tell them.
+pub fn headline(session: &Session, timeout: Duration) -> Vec<Line> {
+    let answer = session.api.get_within("/v1/overview?limit=0", timeout).ok();
+    let causes = answer.and_then(|answer| session.api.read::<Vec<Cause>>(answer.get("causes")?).ok());
+    headline_of(&causes.unwrap_or_default(), session.screen.width)
+}
+
+fn headline_of(causes: &[Cause], width: usize) -> Vec<Line> {
+    let Some((first, others)) = causes.split_first() else { return Vec::new() };
+    let tone = match first.severity {
+        Severity::Problem => Tone::Bad,
+        Severity::Warning | Severity::Busy => Tone::Busy,
+        Severity::Fine => Tone::Good,
+    };
+    let wrapped = |text: &str, indent: usize, tone| {
+        let lines = wrap(&translate(text), width.saturating_sub(indent)).into_iter();
+        Vec::from_iter(lines.map(|line| Line::default().gap(indent).text(line, tone)))
+    };
+    let mut lines = wrapped(&first.message, 0, tone);
+    lines.extend(first.effect.iter().flat_map(|effect| wrapped(effect, 2, Tone::Plain)));
+    lines.extend(first.advice.iter().flat_map(|advice| wrapped(&format!("next step: {advice}"), 2, Tone::Plain)));
+    lines.extend(others.iter().flat_map(|other| wrapped(&format!("also: {}", other.message), 2, Tone::Quiet)));
+    lines.push(Line::default());
+    lines
 }
 
 /// Name, uptime and version of the answering node.
@@ -107,7 +143,7 @@ pub fn table(status: &StatusAnswer, wide: bool) -> Table {
             catch_up_details(progress).for_each(|line| table.note(line, Tone::Quiet));
         }
         if let Some(failed) = failed(&stream.figures) {
-            table.note(format!("{failed}: causeway stream failures {}", stream.name), Tone::Bad);
+            table.note(format!("{failed}: causeway stream dead-letters {}", stream.name), Tone::Bad);
         }
         let (_, tone) = shown(&stream.condition);
         for line in reason(stream.name.as_str(), &stream.condition, status.at) {

@@ -18,7 +18,7 @@ use crate::cli::interrupt;
 use crate::cli::language::translate;
 use crate::cli::nodes::{about, removal, tasks};
 use crate::cli::screen::{Line, Screen};
-use crate::cli::status::{PATH, nothing, table, title};
+use crate::cli::status::{self, PATH, nothing, table, title};
 use crate::cli::stream_text::headline;
 use crate::cli::table::cut;
 
@@ -78,12 +78,14 @@ fn look(session: &mut Session, drawing: &mut Drawing, seen: &mut Option<Instant>
 }
 
 fn show(session: &mut Session, drawing: &mut Drawing, answer: &Value, status: &StatusAnswer) {
+    let is_drawn = session.screen.live && session.format != Format::Json;
+    let mut lines = if is_drawn { status::headline(session, REQUEST_TIMEOUT) } else { Vec::new() };
     let screen = &mut session.screen;
     if session.format == Format::Json {
         screen.verbatim(answer.to_string());
     } else if screen.live {
         screen.measure();
-        let lines = frame(status, session.format == Format::Wide, screen);
+        lines.extend(frame(status, session.format == Format::Wide, screen));
         drawing.draw(screen, lines);
     } else {
         let at = time(status.at);

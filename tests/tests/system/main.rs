@@ -8,6 +8,7 @@ mod console;
 mod estate;
 mod eventbridge;
 mod grpc_streams;
+mod guided;
 mod hosts;
 mod instructions;
 mod monitoring;

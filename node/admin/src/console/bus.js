@@ -113,8 +113,17 @@ export function trouble(status, to) {
     why && el("p", {}, why, " ", help(status.code), " ", stopped),
     lost,
     letters && el("p", {}, link(view, t("Open dead letters: {}", format.count(letters)))),
+    replaying > 0 && mayBuses("operator") && actions(button(t("Cancel the replay"), () => cancelReplay(status))),
     stop && mayBuses("operator") && actions(decide(t("Retry"), false), decide(t("Skip"), true)),
   );
+}
+
+function cancelReplay({ bus, rule: name }) {
+  change({
+    title: t("Cancel the replay of rule {}", name),
+    confirm: t("Cancel the replay"),
+    request: () => ({ method: "POST", to: path`/v1/buses/${bus}:cancel-replay`, body: { rules: [name] } }),
+  });
 }
 
 // Adds the warnings of an object to the note below its row.

@@ -3,36 +3,18 @@
 // A view is a module whose default export takes a Page. Reading order: api, live, elements, parts, form, change, then
 // any view.
 
-import { base, may, mayAll, mayBuses, session, signOut } from "./api.js";
+import { base, session, signOut } from "./api.js";
 import { changing } from "./change.js";
 import { el, put, setText, update } from "./elements.js";
 import * as format from "./format.js";
-import { summary } from "./headline.js";
+import { isUrgent } from "./headline.js";
 import { follow } from "./live.js";
+import { menu, SECTIONS } from "./navigation.js";
 import { button, empty, heading, link, notice, refusal } from "./parts.js";
 import { enter } from "./sign-in.js";
 import { language, setLanguage, t } from "./texts.js";
 
 const find = (id) => document.getElementById(id);
-const anybody = () => true;
-const hasStreams = () => !session.identity.has_only_buses;
-
-// Address, label, who sees it, and its views: of the list, of one item, and of a form.
-const SECTIONS = [
-  ["", t("Overview"), anybody, "./overview.js"],
-  ["streams", t("Streams"), hasStreams, "./streams.js", "./stream.js", "./stream-form.js"],
-  ["links", t("Links"), hasStreams, "./links.js", "./link.js"],
-  ["sites", t("Sites"), hasStreams, "./sites.js", "./site.js"],
-  ["migration", t("Migration"), () => mayAll("operator"), "./migration.js"],
-  ["event-streams", t("Event streams"), () => mayBuses("viewer"), "./event-streams.js", "./event-streams.js"],
-  ["buses", t("Event buses"), () => mayBuses("viewer"), "./buses.js", "./bus.js"],
-  ["messages", t("Messages"), () => may("operator"), "./messages.js"],
-  ["instances", t("Instances"), anybody, "./instances.js"],
-  ["networks", t("Networks"), anybody, "./networks.js"],
-  ["nodes", t("Nodes"), anybody, "./nodes.js"],
-  ["users", t("Users"), () => mayAll("admin"), "./users.js"],
-  ["audit", t("Audit"), () => mayAll("admin"), "./audit.js"],
-];
 
 const THEMES = { system: t("Theme: system"), light: t("Theme: light"), dark: t("Theme: dark") };
 
@@ -102,8 +84,7 @@ async function route(event) {
   const [, label, isSeen, ...views] = SECTIONS.find(([key]) => key === first) ?? [];
   const view = isSeen?.() && views[form ? 2 : name ? 1 : 0];
   const opened = (page = new Page(name, Object.fromEntries(new URLSearchParams(query))));
-  const item = ([key, words]) => el("a", { href: `#/${key}`, "aria-current": key === first && "page" }, words);
-  update(find("sections"), SECTIONS.filter(([, , seen]) => seen()).map(item));
+  update(find("sections"), menu(first));
   if (!changing.now) document.querySelector("dialog")?.close();
   opened.title = name && name !== "-" ? name : label;
   put(find("main"), el("div", { id: "stale" }), opened.trouble, opened.root);
@@ -127,12 +108,12 @@ function showConnection(kind, words) {
 
 function showFrame(overview) {
   const { node, at } = (latest = overview);
-  const { words, isUrgent } = summary(overview);
+  const [cause] = overview.causes;
   showConnection("live", t("live"));
   update(find("stale"));
   setText(find("node"), format.joined(node.name, node.region));
   setText(find("foot"), t("Causeway {}, up {}", node.version, format.duration((at - node.started_at) / 1000)));
-  document.title = format.joined(isUrgent && words, page.title, "Causeway");
+  document.title = format.joined(isUrgent(cause) && cause.message, page.title, "Causeway");
 }
 
 function lost(failure) {

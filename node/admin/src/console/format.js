@@ -71,7 +71,7 @@ export function timeToCatchUp({ eta_seconds: seconds }) {
     : t("time to catch up unknown");
 }
 
-export function queue({ broker, queue: id, lane }) {
+export function queue({ broker, queue: id, lane = 0 }) {
   return lane ? `${broker}/${id}.${lane}` : `${broker}/${id}`;
 }
 

@@ -1,55 +1,112 @@
-// Says in one sentence whether the user has to do anything.
+// @ts-check
+// The headline of the overview: the worst cause, what is at risk, and one button for the next step.
 
-import * as format from "./format.js";
-import { moveOf, nodeState, word } from "./states.js";
+/** @import { Api, Content } from "./types.d.ts" */
+
+import { may } from "./api.js";
+import { el } from "./elements.js";
+import { standbyOf } from "./lists.js";
+import { actions, aside, code, link } from "./parts.js";
+import { badge, icon, tone } from "./states.js";
 import { t } from "./texts.js";
 
-// Returns the state for the icon, the words, and whether they belong into the title of every view.
-export function summary({ totals, readers, links, open_dead_letters: letters, losing_readers: losing }) {
-  const { states } = totals;
-  const streams = (state) => format.streams(states[state]);
-  const busReaders = (state) =>
-    readers[state] === 1 ? t("1 target or source") : t("{} targets or sources", format.count(readers[state]));
-  const undecided = links.find((link) => link.undecided && !moveOf(link));
-  const operation = links.find(moveOf);
-  const urgent = [
-    operation && ["starting", t("Link {} is moving to {}", operation.name, operation.operation.to)],
-    undecided && ["faulted", t("Link {} failed over to {}: a decision is open", undecided.name, undecided.primary)],
-    states.faulted && ["faulted", t("{} stopped: action needed", streams("faulted"))],
-    readers.faulted && ["faulted", t("{} stopped: action needed", busReaders("faulted"))],
-    states.blocked && ["blocked", t("{} interrupted, retrying", streams("blocked"))],
-    readers.blocked && ["blocked", t("{} interrupted, retrying", busReaders("blocked"))],
-    losing && ["warning", t("Events were dropped or missed in the last hour")],
-    letters && ["warning", t("Open dead letters: {}", format.count(letters))],
-    totals.failed_messages && ["warning", t("{} could not be copied", format.messages(totals.failed_messages))],
-  ].find(Boolean);
-  const all =
-    totals.streams === 1 ? t("The stream is running") : t("All {} streams are running", format.count(totals.streams));
-  const calm = [
-    states.slow && ["slow", t("{} slow: an instance is busy", streams("slow"))],
-    states.starting && ["starting", t("{} starting", streams("starting"))],
-    states.catching_up && ["catching_up", t("{} catching up", streams("catching_up"))],
-    states.running && ["running", states.running === totals.streams ? all : t("{} running", streams("running"))],
-    states.paused && ["paused", t("{} paused", streams("paused"))],
-    Object.keys(readers).length > 0 && ["running", t("No target or source needs attention")],
-    ["ready", t("Nothing is copied yet")],
-  ].find(Boolean);
-  const [state, words] = urgent ?? calm;
-  return { state, words, isUrgent: Boolean(urgent) };
+const LONG_HEADLINE = 60;
+
+/** @type {Record<Api["CauseSeverity"], string>} */
+const STATES = { problem: "failed", warning: "warning", busy: "starting", fine: "running" };
+
+/** @param {Api["Cause"]} cause */
+const stateOf = ({ kind, severity }) => ({ empty: "ready", paused: "paused" })[kind] ?? STATES[severity];
+
+/** @param {Api["Cause"]} cause */
+export const isUrgent = ({ kind, severity }) => severity === "problem" || severity === "warning" || kind === "moving";
+
+/**
+ * Label and address of the page with the next step.
+ * @param {Api["Cause"]} cause
+ * @param {Api["Overview"]} overview
+ * @returns {[string, string] | undefined}
+ */
+function nextStep({ kind, link: name, site }, { links, causes = [] }) {
+  const item = links.find((each) => each.name === name);
+  const recover = /** @type {[string, string]} */ ([t("Continue the recovery"), `/recover/${name}`]);
+  switch (kind) {
+    case "primary_away":
+      if (!item || !may("operator") || causes.some((cause) => cause.kind === "no_majority"))
+        return [t("See what to do"), `/recover/${name}`];
+      if (site) return [t("Fail over site {}", site), `/sites/${site}`];
+      return [t("Fail over to {}", standbyOf(item)), `/recover/${name}?start=1`];
+    case "standby_away":
+      return item?.undecided ? recover : [t("Test the instance"), "/instances"];
+    case "undecided":
+      return recover;
+    case "instance_away":
+      return [t("Test the instance"), "/instances"];
+    case "no_majority":
+      return [t("Show the nodes"), "/nodes"];
+    case "left_behind":
+      return [t("Show who is missing"), `/links/${name}?tab=moves`];
+    case "streams_faulted":
+    case "streams_blocked":
+    case "failed_messages":
+      return [t("Show the streams"), "/streams?order=state"];
+    case "readers_faulted":
+    case "readers_blocked":
+    case "events_lost":
+    case "dead_letters":
+      return [t("Show the event buses"), "/buses"];
+    default:
+      return name ? [t("Show link {}", name), `/links/${name}`] : undefined;
+  }
 }
 
-export function tasks(node) {
-  return Object.values(node.figures?.tasks ?? {});
+/** @param {string | null | undefined} advice */
+const adviceOf = (advice) => (advice?.startsWith("causeway ") ? code(advice) : advice && el("span", {}, advice));
+
+/**
+ * @param {Api["Overview"]} overview
+ * @param {Content} subline shown if nothing is at risk
+ */
+export function headline(overview, subline) {
+  const [first] = overview.causes ?? [];
+  if (!first) return null;
+  const [label, address] = nextStep(first, overview) ?? [];
+  const style = first.severity === "problem" ? "button danger" : "button";
+  return el(
+    "div",
+    { class: "banner", "data-tone": tone(stateOf(first)) },
+    el(
+      "h1",
+      { class: first.message.length > LONG_HEADLINE ? "headline is-long" : "headline" },
+      icon(stateOf(first)),
+      el("span", {}, first.message),
+    ),
+    first.effect ? el("p", { class: "risk" }, first.effect) : subline && el("p", { class: "subline" }, subline),
+    actions(
+      address && link(address, label, style),
+      address === "/buses" && link("/event-streams", t("Show the event streams"), "button"),
+      adviceOf(first.advice),
+    ),
+  );
 }
 
-// Problems of the cluster itself: a missing leader, nodes that are not up, failed background tasks.
-export function clusterProblems({ nodes, raft, node: own }) {
-  const troubled = nodes.filter((node) => ["down", "silent", "away"].includes(nodeState(node)));
-  const failing = nodes.filter((node) => tasks(node).some((task) => !task.running));
-  return [
-    raft.removed && t("{} was removed from its cluster: what it shows is old.", own.name),
-    nodes.length > 0 && !nodes.some((node) => node.leader) && t("No node leads: nothing can be changed."),
-    ...troubled.map((node) => t("Node {}: {}.", node.name, word(nodeState(node)))),
-    ...failing.map((node) => t("A background task of {} does not run.", node.name)),
-  ].filter(Boolean);
+/**
+ * The error behind the headline, and all further causes. Nothing if there are none.
+ * @param {Api["Overview"]} overview
+ */
+export function furtherCauses(overview) {
+  const [first, ...others] = overview.causes ?? [];
+  const items = others.map((cause) => {
+    const [label, address] = nextStep(cause, overview) ?? [];
+    return el(
+      "li",
+      {},
+      badge(stateOf(cause), cause.message),
+      address && [" ", link(address, label)],
+      aside(cause.effect ?? cause.why),
+    );
+  });
+  return (
+    (first?.why || items.length > 0) && el("ul", { class: "causes" }, first?.why && el("li", {}, first.why), items)
+  );
 }

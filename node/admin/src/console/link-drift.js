@@ -34,15 +34,15 @@ export async function drift(name) {
   ]);
   const align = () =>
     change({
-      title: t("Align the standby of {}", name),
-      confirm: t("Align"),
+      title: t("Sync the settings of {}", name),
+      confirm: t("Sync settings"),
       request: () => request("POST /v1/links/{name}:align", { path: { name } }),
       ...outcomes(link),
     });
   return [
     listed(found, t("{} has the same settings as {}.", found.standby, found.primary)),
     actions(
-      may("operator") && found.differences.length > 0 && button(t("Align"), align, "primary"),
+      may("operator") && found.differences.length > 0 && button(t("Sync settings"), align, "primary"),
       mayAll("operator") && button(t("Compare users"), () => compareUsers(name)),
       mayAll("admin") && button(t("Carry users"), () => carryUsers(link)),
     ),
@@ -58,7 +58,7 @@ export function carryUsers(link) {
   let file;
   change({
     title: t("Carry users from {} to {}", link.primary, standbyOf(link)),
-    intro: t("Copies RocketMQ users with their passwords and rights, and aligns the other settings too."),
+    intro: t("Copies RocketMQ users with their passwords and rights, and syncs the other settings too."),
     confirm: t("Carry users"),
     fields: [WITHOUT_TLS],
     beside: () => aclField((read) => (file = read)),
@@ -144,7 +144,7 @@ function outcomes(link) {
     };
   return {
     plan: shown((count, standby, primary) => t("Settings that {} takes over from {}: {}.", standby, primary, count)),
-    done: shown((count) => t("Aligned: {}.", count)),
+    done: shown((count) => t("Synced: {}.", count)),
   };
 }
 

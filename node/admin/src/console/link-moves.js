@@ -44,7 +44,7 @@ function record(link, move, isLatest) {
   const notOpened = ended === null ? t("not yet") : t("never: the move was given up");
   return section(
     title,
-    rollCall && summary(rollCall),
+    rollCall && rollCallSummary(rollCall),
     facts(
       [t("Began"), format.dateTime(began)],
       [t("Open to producers after"), opened === null ? notOpened : between(began, opened), format.joined(...took)],
@@ -64,7 +64,7 @@ function record(link, move, isLatest) {
   );
 }
 
-function summary({ complete, open, knows_traffic: knowsTraffic, topics, groups }) {
+export function rollCallSummary({ complete, open, knows_traffic: knowsTraffic, topics, groups }) {
   const sum = (state) => topics[state] + groups[state];
   const left = sum("stayed") + sum("silent");
   if (left > 0) return notice("failed", t("Applications that have not arrived: {}.", format.count(left)));

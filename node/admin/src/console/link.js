@@ -5,7 +5,7 @@ import { pauseOrResume, prepared, remove } from "./change.js";
 import { Chart } from "./chart.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
-import { abort, editLink, failOver, switchOver } from "./link-changes.js";
+import { abort, editLink, failOver, refill, switchOver } from "./link-changes.js";
 import { TABS } from "./link-tabs.js";
 import { ends, isPaused, linkBadge, linkReason, pagedStreams, rate, rpo, standbyOf } from "./lists.js";
 import { actions, aside, button, facts, heading, link, notice, sentences, tabs } from "./parts.js";
@@ -19,11 +19,11 @@ export default async function show(page) {
   const first = await get(to);
   const [head, body] = [el("div", { class: "stack" }), el("div", { class: "stack" })];
   const current = TABS.find(([name]) => name === page.query.tab);
-  const draw = ({ links: [item], at }) =>
+  const draw = (overview) =>
     update(
       head,
-      item
-        ? top(item, at)
+      overview.links[0]
+        ? top(overview.links[0], overview)
         : [heading(page.name), notice("paused", t("This link is not known here yet, or was deleted."))],
     );
   draw({ links: [first], at: Date.now() });
@@ -56,7 +56,7 @@ export default async function show(page) {
   }, 30);
 }
 
-function top(item, now) {
+function top(item, overview) {
   const { name, figures, operation } = item;
   const to = path`/v1/links/${name}`;
   const standby = standbyOf(item);
@@ -66,6 +66,7 @@ function top(item, now) {
     canMove && !operation && button(t("Switch over to {}", standby), () => switchOver(item)),
     // The primary can be lost in the middle of a switchover.
     canMove && operation?.kind !== "failover" && button(t("Fail over to {}", standby), () => failOver(item), "caution"),
+    canMove && button(t("Refill"), () => refill(item)),
     pauseOrResume(name, to, isPaused(item)),
     button(
       t("Edit"),
@@ -89,9 +90,9 @@ function top(item, now) {
   const objective = format.joined(limit("RPO", item.objective?.rpo_seconds), limit("RTO", item.objective?.rto_seconds));
   return [
     heading([name, " ", linkBadge(item)], format.joined(ends(item), item.about?.description), buttons),
-    moveOf(item) && progress(item, now),
+    moveOf(item) && progress(item, overview.at),
     warnings.length > 0 && notice("warning", sentences(warnings)),
-    linkReason(item, now),
+    linkReason(item, overview),
     leftOut.length > 0 && notice("warning", el("p", {}, t("Not copied:")), sentences(leftOut)),
     facts(
       [
@@ -107,7 +108,7 @@ function top(item, now) {
   ];
 }
 
-function progress(item, now) {
+export function progress(item, now) {
   const { kind, to, step, since, deadline, advice, waits_for: waitsFor } = item.operation;
   const words = {
     closing: t("Close the primary to producers"),

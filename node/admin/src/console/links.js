@@ -13,7 +13,7 @@ export default function show(page) {
   const create = prepared(() => editLink());
   const intro = t("A link copies all topics and consumer progress to a standby, and fails over.");
   put(page.root, heading(t("Links"), intro, may("operator") && button(t("New link"), create, "primary")), list);
-  page.watch({ limit: 0 }, ({ links, at }) => update(list, linkTable(links, at, t("No link yet."))));
+  page.watch({ limit: 0 }, (overview) => update(list, linkTable(overview, t("No link yet."))));
   if (page.query.add) create();
   page.remember({});
 }

@@ -1,7 +1,9 @@
 // Tables of streams and of links, which several views show.
 
+import { brokerDecisions } from "./brokers.js";
 import { el, update } from "./elements.js";
 import * as format from "./format.js";
+import { healthOf } from "./map.js";
 import { aside, link, notice, pager, reason, table } from "./parts.js";
 import { badge, moveOf, shownState } from "./states.js";
 import { t } from "./texts.js";
@@ -29,7 +31,19 @@ function streamState(stream, now) {
   ];
 }
 
-export function streamTable({ streams, at }, none) {
+// The first of some instances that does not answer.
+const lostOf = (overview, ...names) => names.find((name) => healthOf(overview, name) === "down");
+
+// A lost instance is named in place of its errors.
+function streamReason(stream, overview) {
+  const lost = stream.state === "blocked" && lostOf(overview, stream.source.instance, stream.target.instance);
+  return lost ? aside(t("Waits for {}, which does not answer.", lost)) : reasonWithDecisions(stream, overview.at);
+}
+
+const reasonWithDecisions = (item, now) => item.why && [reason(item, now), brokerDecisions(item)];
+
+export function streamTable(overview, none) {
+  const { streams, at } = overview;
   const columns = [
     [
       t("Stream"),
@@ -44,7 +58,7 @@ export function streamTable({ streams, at }, none) {
     ["RPO", rpo, "number"],
     [t("Copied"), ({ figures }) => format.count(figures.copied_messages), "number"],
   ];
-  return table(columns, streams, { none, note: (stream) => reason(stream, at) });
+  return table(columns, streams, { none, note: (stream) => streamReason(stream, overview) });
 }
 
 // Keeps one page of streams in a node up to date. Returns a function that changes the query.
@@ -85,28 +99,17 @@ function undecided(item) {
   return (
     item.undecided &&
     !moveOf(item) &&
-    notice("faulted", words, " ", link(`/links/${item.name}?tab=divergence`, t("Decide")))
+    notice("faulted", words, " ", link(`/recover/${item.name}`, t("Continue the recovery")))
   );
 }
 
-// Why a link is in its state. An interrupted one may have lost its primary, which only a person can tell.
-export function linkReason(item, now) {
-  const mayFailOver = shownState(item) === "blocked" && item.direction !== "two_way" && !item.operation;
-  const words = t(
-    "Copying from {} to {} is interrupted. If {} is lost, fail over.",
-    item.primary,
-    standbyOf(item),
-    item.primary,
-  );
-  const advice =
-    mayFailOver &&
-    notice(
-      "blocked",
-      el("b", {}, words),
-      " ",
-      link(`/links/${item.name}?tab=readiness`, t("See which instance answers")),
-    );
-  return undecided(item) || (item.why && el("div", { class: "stack" }, advice, reason(item, now)));
+// Why a link is in its state.
+export function linkReason(item, overview) {
+  const lost = !moveOf(item) && lostOf(overview, item.primary, standbyOf(item));
+  const canFailOver = lost === item.primary && item.direction !== "two_way" && !lostOf(overview, standbyOf(item));
+  const step = canFailOver && link(`/recover/${item.name}`, t("See what to do"));
+  const outage = lost && notice("failed", el("b", {}, t("{} does not answer.", lost)), " ", step);
+  return (lost !== item.primary && undecided(item)) || outage || reasonWithDecisions(item, overview.at);
 }
 
 export function linkBadge(item) {
@@ -114,7 +117,7 @@ export function linkBadge(item) {
   return item.undecided ? badge("warning", t("action needed")) : badge(shownState(item));
 }
 
-export function linkTable(links, now, none) {
+export function linkTable(overview, none) {
   const columns = [
     [t("Link"), (item) => [link(`/links/${item.name}`, item.name), aside(ends(item))]],
     [t("State"), linkBadge],
@@ -123,5 +126,5 @@ export function linkTable(links, now, none) {
     [t("Lag"), ({ figures }) => format.count(figures.lag_messages), "number"],
     ["RPO", rpo, "number"],
   ];
-  return table(columns, links, { none, note: (item) => linkReason(item, now) });
+  return table(columns, overview.links, { none, note: (item) => linkReason(item, overview) });
 }

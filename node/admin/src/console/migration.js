@@ -1,214 +1,247 @@
-// Before and after a migration: the assessment of an instance, and what still remains there.
+// @ts-check
+// Guided: from the assessment of a cluster, through its waves, to the finish.
 
-import { names, path, send } from "./api.js";
-import { el, put, setText, update } from "./elements.js";
+/** @import { Api, Page } from "./types.d.ts" */
+/** @import { Step } from "./journey.js" */
+
+import { mayAll } from "./api.js";
+import { change, prepared } from "./change.js";
+import { el, put, update } from "./elements.js";
 import { Form, submitting } from "./form.js";
-import * as format from "./format.js";
-import { aside, button, download, empty, facts, fill, findings, heading, notice, pager } from "./parts.js";
-import { section, sentences, table, tabs } from "./parts.js";
+import { editInstance } from "./instances.js";
+import { journey, paragraph } from "./journey.js";
+import { account, assessment, read } from "./migration-report.js";
+import { button, empty, fill, heading, notice } from "./parts.js";
+import { call, request } from "./routes.js";
 import { t } from "./texts.js";
+import { createWaves, deleteButtons, waveTable } from "./waves.js";
 
-const ROWS = 25;
-const NAMES = 8;
-
+/** @param {Page} page */
 export default async function show(page) {
-  const options = await names("/v1/instances");
-  if (options.length === 0) return put(page.root, heading(t("Migration")), empty(t("Add an instance first.")));
-  const tab = page.query.tab === "finish" ? "finish" : "assess";
-  const { fields, label, query, draw } = {
-    assess: {
-      fields: [
+  const [chooser, list, report] = [el("div", {}), el("div", { class: "stack" }), el("div", { class: "view" })];
+  const intro = t("Move to a new cluster in waves. Each wave can go back until you finish.");
+  put(page.root, heading(t("Migrate"), intro), chooser, list, report);
+  const migration = new Migration(page, list, report);
+  await migration.begin(chooser);
+}
+
+class Migration {
+  /** @type {Api["Overview"] | undefined} */
+  overview;
+  /** @type {Api["Assessment"] | undefined} */
+  assessed;
+  isFinished = false;
+  /** @type {{ old?: string, new?: string, bytes_per_second?: number }} */
+  ends = {};
+
+  /**
+   * @param {Page} page
+   * @param {HTMLElement} list for the steps
+   * @param {HTMLElement} report for the result of the latest check
+   */
+  constructor(page, list, report) {
+    this.page = page;
+    this.list = list;
+    this.report = report;
+  }
+
+  /**
+   * Continues the migration of the address, or else one whose waves exist.
+   * @param {HTMLElement} chooser
+   */
+  async begin(chooser) {
+    const { query } = this.page;
+    this.overview = await call("GET /v1/overview", { query: { limit: 0 } });
+    const wave = this.overview.links.find(({ name }) => /-wave-\d/.test(name));
+    this.ends = query.old ? { old: query.old, new: query.new } : { old: wave?.source, new: wave?.target };
+    let shown = "";
+    this.page.watch({ limit: 0 }, (overview) => {
+      this.overview = overview;
+      const names = overview.map?.instances.map(({ name }) => name) ?? [];
+      if (shown !== `${names}.`) put(chooser, this.form(names));
+      shown = `${names}.`;
+      this.draw();
+    });
+    if (query.tab === "finish") this.check([]);
+    else if (query.old && this.links.length === 0) this.assess();
+  }
+
+  /** @param {string[]} options */
+  form(options) {
+    const add =
+      mayAll("admin") &&
+      button(
+        t("Add instance"),
+        prepared(() => editInstance()),
+      );
+    if (options.length === 0) return empty(t("Add an instance first."), " ", add);
+    const form = new Form(
+      [
+        { path: "old", label: t("Instance to leave"), kind: "select", options },
         { path: "new", label: t("Instance to move to"), kind: "select", options: [["", t("none")], ...options] },
         { path: "bytes_per_second", label: t("Assumed bytes per second"), kind: "number", example: "20000000" },
       ],
-      label: t("Assess"),
-      draw: assessment,
-    },
-    finish: {
-      fields: [{ path: "links", label: t("Only these links"), kind: "list" }],
-      label: t("Check what remains"),
-      query: { dry_run: true },
-      draw: account,
-    },
-  }[tab];
-  const form = new Form([{ path: "old", label: t("Instance to leave"), kind: "select", options }, ...fields], {
-    old: page.query.old,
-    new: tab === "assess" ? page.query.new : undefined,
-  });
-  const result = el("div", { class: "view" });
-  const start = () => {
-    const { old, ...body } = form.read();
-    page.remember({ tab, old, new: body.new });
-    fill(result, null, () => read(result, { to: path`/v1/migrations/${old}:${tab}`, query, body }, draw));
-  };
-  const parts = [
-    ["assess", t("Before the move")],
-    ["finish", t("After the move")],
-  ];
-  put(
-    page.root,
-    heading(t("Migration"), t("These checks only read. They change nothing at any instance.")),
-    tabs("/migration", parts, tab),
-    submitting(start, { class: "card filters" }, form.node, el("button", { type: "submit", class: "primary" }, label)),
-    result,
-  );
-  if (page.query.old) start();
-}
-
-// Repeats a request until it has a result, or its progress is no longer shown.
-async function read(node, request, draw) {
-  const [step, bar] = [
-    el("span", { role: "status" }, t("Checking …")),
-    el("progress", { "aria-label": t("Checking …") }),
-  ];
-  put(node, empty(bar, " ", step));
-  for (let id; bar.isConnected;) {
-    const answer = await send({ ...request, method: "POST", body: { ...request.body, id } });
-    if (answer.result) return draw(answer.result);
-    const { message, done, total } = answer.progress;
-    Object.assign(bar, { max: total || 1, value: done });
-    setText(step, format.joined(message, `${format.count(done)}/${format.count(total)}`));
-    id = answer.id;
-  }
-}
-
-// A section that shows a long list page by page; nothing for an empty one.
-function paged(title, items, draw) {
-  const node = el("div", { class: "stack" });
-  const go = (skip) =>
-    update(
-      node,
-      draw(items.slice(skip, skip + ROWS)),
-      pager({ skip, shown: ROWS, total: items.length, size: ROWS }, go),
+      this.ends,
     );
-  go(0);
-  return items.length > 0 && section(title, node);
-}
+    const choose = () => {
+      const before = this.ends;
+      this.ends = form.read();
+      this.page.remember({ old: this.ends.old, new: this.ends.new });
+      if (before.old === this.ends.old && before.new === this.ends.new) return;
+      [this.assessed, this.isFinished] = [undefined, false];
+      void fill(this.report, null, async () => null);
+      this.draw();
+    };
+    const submit = () => {
+      choose();
+      this.assess();
+    };
+    const go = el("button", { type: "submit", class: "primary" }, t("Assess"));
+    return submitting(
+      submit,
+      { class: "card filters", change: choose },
+      form.node,
+      el("div", { class: "actions" }, go, add),
+    );
+  }
 
-const listed = (title, items, ...columns) => paged(title, items, (some) => table(columns, some));
-const named = ({ name, unused }) => [name, unused && aside(t("unused"))];
-const unchecked = (all) => el("div", {}, el("p", {}, t("Not checked:")), sentences(all));
+  /** The links between the two instances. */
+  get links() {
+    const { old, new: to } = this.ends;
+    return this.overview?.links.filter(({ source, target }) => source === old && target === to) ?? [];
+  }
 
-function few(all) {
-  if (all.length <= NAMES) return all.join(", ") || t("none");
-  const summary = el("summary", {}, `${all.slice(0, NAMES).join(", ")} (+${format.count(all.length - NAMES)})`);
-  return el("details", {}, summary, all.slice(NAMES).join(", "));
-}
+  assess() {
+    const { old: name = "", ...body } = this.ends;
+    const draw = (/** @type {Api["Assessment"]} */ found) => {
+      this.assessed = found;
+      this.draw();
+      return assessment(found);
+    };
+    const asked = request("POST /v1/migrations/{name}:assess", { path: { name }, body });
+    void fill(this.report, null, () => read(this.report, asked, draw));
+  }
 
-function assessment(found) {
-  const KINDS = {
-    normal: t("normal"),
-    ordered: t("ordered"),
-    delayed: t("delayed"),
-    transactional: t("transactional"),
-  };
-  const obstacles = found.obstacles.map(({ kind, severity, subjects, message, advice }) => ({
-    verdict: severity === "problem" ? "failed" : "warning",
-    subject: kind,
-    message: [subjects[0] !== "*" || subjects.length > 1 ? el("div", {}, few(subjects)) : null, message],
-    advice,
-  }));
-  const size = [t("Estimated size"), (item) => format.bytes(item.size_bytes), "number"];
-  const [topics, groups] = [
-    [t("Topics"), (item) => few(item.topics)],
-    [t("Consumer groups"), (item) => few(item.groups)],
-  ];
-  return [
-    found.missing.length > 0 && notice("faulted", t("Missing here:"), sentences(found.missing)),
-    facts(
-      [t("Topics"), format.count(found.topics.length)],
-      [t("Consumer groups"), format.count(found.groups.length)],
-      [t("Estimated size"), format.bytes(found.size_bytes)],
-      [t("Time to copy"), format.duration(found.copy_seconds), `${format.bytes(found.bytes_per_second)}/s`],
-      [t("Users"), found.users && few(found.users)],
-    ),
-    section(
-      [t("Obstacles"), download(t("Download the report"), `${found.old}-assessment.json`, found)],
-      findings(obstacles) || empty(t("No obstacle was found.")),
-    ),
-    listed(
-      [t("Waves"), found.file && download(t("Download for causeway apply"), `${found.old}-waves.json`, found.file)],
-      found.waves,
-      [t("Name"), named],
-      topics,
-      groups,
-      size,
-      [t("Time to copy"), (wave) => format.duration(wave.copy_seconds), "number"],
-    ),
-    listed(
-      t("Topics"),
-      found.topics.toSorted((one, other) => other.messages_last_hour - one.messages_last_hour),
-      [t("Topic"), named],
-      [t("Kinds of messages"), ({ kinds }) => few(kinds.map((kind) => KINDS[kind] ?? kind))],
-      groups,
-      [t("Messages"), (topic) => format.count(topic.messages), "number"],
-      [t("In the last hour"), (topic) => format.count(topic.messages_last_hour), "number"],
-      size,
-    ),
-    listed(
-      t("Consumer groups"),
-      found.groups,
-      [t("Group"), named],
-      topics,
-      [t("Clients"), (group) => format.count(group.clients), "number"],
-      [t("Unconsumed"), (group) => format.count(group.backlog_messages), "number"],
-    ),
-    listed(
-      t("Clients"),
-      found.clients,
-      [t("Group"), ({ group, kind }) => [group, kind === "producer" && aside(t("producer"))]],
-      [t("Address"), ({ address, id }) => [address, aside(id)]],
-      [t("Client"), ({ language, version }) => format.joined(language, version) || null],
-    ),
-    listed(
-      t("Brokers"),
-      found.brokers.map(({ instance, name, version }) => ({ name: `${instance}/${name}`, version })),
-      [t("Name"), named],
-      [t("Version"), ({ version }) => version],
-    ),
-    listed(
-      t("Settings that differ"),
-      found.settings,
-      [t("Name"), named],
-      [found.old, (setting) => few(setting.old)],
-      [found.new, (setting) => few(setting.new)],
-    ),
-    unchecked(found.uncovered),
-  ];
-}
+  /**
+   * Shows what remains at the old instance. With `record`, it is a finish if nothing does.
+   * @param {string[]} links
+   * @param {Api["FinishRequest"]} [record]
+   */
+  check(links, record) {
+    const parts = { path: { name: this.ends.old ?? "" }, query: { dry_run: !record }, body: { ...record, links } };
+    const draw = (/** @type {Api["MigrationAccount"]} */ found) => {
+      if (record) this.isFinished = found.finished;
+      this.draw();
+      return account(found, Boolean(record));
+    };
+    void fill(this.report, null, () => read(this.report, request("POST /v1/migrations/{name}:finish", parts), draw));
+    this.report.scrollIntoView();
+  }
 
-function account({ old, links, finished, remaining, topics, groups, uncovered }) {
-  const OUTCOMES = {
-    empty: t("no messages"),
-    copied: t("copied"),
-    filtered: t("copied through rules"),
-    consumed: t("consumed"),
-    remaining: t("still needed"),
-  };
-  const verdict = links.length
-    ? t("Nothing of these links was found that still needs {}.", old)
-    : t("Nothing was found that still needs {}. Record that with causeway migration finish.", old);
-  return [
-    finished ? notice("ok", verdict) : notice("faulted", t("{} is still needed. Keep it and its links running.", old)),
-    paged(t("What remains"), remaining, (some) =>
-      findings(some.map((one) => ({ ...one, verdict: "failed", subject: one.kind }))),
-    ),
-    listed(
-      t("Topics"),
-      topics,
-      [t("Topic"), named],
-      [t("Result"), ({ outcome }) => OUTCOMES[outcome] ?? outcome],
-      [t("Copied to"), (topic) => few(topic.copied_to)],
-      [t("Messages"), (topic) => format.count(topic.messages), "number"],
-      [t("Without a copy"), (topic) => format.count(topic.only_here_messages), "number"],
-    ),
-    listed(
-      t("Consumer groups"),
-      groups,
-      [t("Group"), named],
-      [t("Continues at"), (group) => few(group.continues_at)],
-      [t("Unconsumed"), (group) => format.count(group.backlog_messages), "number"],
-    ),
-    unchecked(uncovered),
-  ];
+  finish() {
+    const hint = t("Names with commas between; * stands for anything.");
+    const list = { kind: "list", more: true, hint };
+    change({
+      title: t("Finish the migration"),
+      intro: t("Checks the old instance once more. If nothing remains there, that is recorded in the audit trail."),
+      confirm: t("Finish"),
+      fields: [
+        { ...list, path: "abandon_topics", label: t("Abandon these topics") },
+        { ...list, path: "abandon_groups", label: t("Abandon these consumer groups") },
+        { ...list, path: "abandon_brokers", label: t("Abandon these brokers, which are gone for good") },
+        { path: "quiet_seconds", label: t("Seconds without a new message"), kind: "number", more: true, example: "60" },
+      ],
+      request: (/** @type {Api["FinishRequest"]} */ body) => body,
+      effects: [t("Nothing changes at either instance. What you abandon is not waited for, and stays behind.")],
+      send: async (/** @type {Api["FinishRequest"]} */ body) => this.check([], body),
+      toast: t("Checking …"),
+    });
+  }
+
+  draw() {
+    const finished = t("The migration is finished. Stop {}.", this.ends.old);
+    update(
+      this.list,
+      journey([this.assessStep(), this.createStep(), this.moveStep(), ...this.finishSteps()], finished),
+    );
+  }
+
+  /** @returns {Step} */
+  assessStep() {
+    const { old = "OLD", new: to = "NEW" } = this.ends;
+    return {
+      title: t("Assess"),
+      isDone: Boolean(this.assessed?.file) || this.links.length > 0 || this.isFinished,
+      body: paragraph(t("Choose both instances above, and assess while the applications run. This only reads.")),
+      commands: [`causeway migration assess ${old} ${to} --waves waves.yaml`],
+    };
+  }
+
+  /** @returns {Step} */
+  createStep() {
+    const names = () => this.overview?.links.map(({ name }) => name) ?? [];
+    const file = this.assessed?.file;
+    const isLeft = Boolean(file?.links.some(({ name }) => !names().includes(name))) && !this.isFinished;
+    const problems = this.assessed?.obstacles.filter(({ severity }) => severity === "problem").length;
+    return {
+      title: t("Create the waves"),
+      isDone: this.isFinished || (!isLeft && this.links.length > 0),
+      body: [
+        paragraph(t("A wave is a link with the topics and consumer groups that must move together.")),
+        isLeft &&
+          Boolean(problems) &&
+          notice("warning", t("Problems in the assessment below: {}. Mend them first.", problems)),
+      ],
+      buttons: file && isLeft && button(t("Create the waves"), () => createWaves(file, names), "primary"),
+      commands: ["causeway apply -f waves.yaml"],
+    };
+  }
+
+  /** @returns {Step} */
+  moveStep() {
+    const { old = "OLD", new: to = "NEW" } = this.ends;
+    const next = this.links.find(({ primary, operation }) => primary !== to || operation);
+    const name = (next ?? this.links[0])?.name ?? "WAVE";
+    return {
+      title: t("Move one wave after the other"),
+      isDone: this.isFinished || (this.links.length > 0 && !next),
+      body: [
+        paragraph(
+          t("Once a wave has no lag, carry its users over and switch it over. Then start its applications at {}.", to),
+        ),
+        waveTable(this.links, to, (link) => this.check([link])),
+      ],
+      commands: [
+        `causeway link sync-settings ${name} --with-users`,
+        `causeway link switchover ${name} --to ${to}`,
+        `causeway migration finish ${old} --link ${name} --dry-run`,
+      ],
+    };
+  }
+
+  /** @returns {Step[]} */
+  finishSteps() {
+    const { old } = this.ends;
+    return [
+      {
+        title: t("Finish"),
+        isDone: this.isFinished,
+        body: paragraph(
+          t("Keep the old instance and its links running until no client, backlog or delayed message remains there."),
+        ),
+        buttons: old && [
+          button(t("Finish"), () => this.finish(), "primary"),
+          button(t("Check what remains"), () => this.check([])),
+        ],
+        commands: [`causeway migration finish ${old ?? "OLD"} --wait`],
+      },
+      {
+        title: t("Delete the links"),
+        isDone: this.isFinished && this.links.length === 0,
+        body: paragraph(t("This ends the way back.")),
+        buttons: this.isFinished && deleteButtons(this.links),
+        commands: [`causeway link delete ${this.links[0]?.name ?? "WAVE"}`],
+      },
+    ];
+  }
 }

@@ -85,7 +85,8 @@ export function shownState({ state, slow }) {
 
 // The switchover or failover of a link for which producers still wait. A failover lasts longer: until the lost instance
 // is back and has been closed.
-export function moveOf({ operation }) {
+export function moveOf(link) {
+  const { operation } = link;
   return operation?.kind === "failover" && operation.step === "closing" ? null : operation;
 }
 

@@ -26,7 +26,11 @@ const ASSETS: &[(&str, &str)] = assets!(
     "console.css" "console.js" "elements.js" "error-page.js" "faults.js" "form.js" "format.js" "forms.css"
     "headline.js" "instances.js" "link-changes.js" "link-tabs.js" "link.js" "links.js" "lists.js" "live.js"
     "message.js" "messages.js" "networks.js" "nodes.js" "overview.js" "parts.js" "sign-in.js" "site.js"
+    "journey.js" "map.css" "map.js" "migration-report.js" "navigation.js" "node-problems.js" "protect.js" "recover.js" "stranded.js"
+    "routes.js" "waves.js"
     "sites.js" "states.js" "stream-form.js" "stream.js" "streams.js" "texts.js" "users.js"
+    "acl-file.js" "brokers.js" "cluster-changes.js" "link-drift.js" "link-maintenance.js" "link-settings.js"
+    "long-work.js" "message-instances.js" "retire-queues.js" "sha256.js" "verify.js"
 );
 
 const OTHERS: [(&str, &str); 4] = [
@@ -125,8 +129,9 @@ mod tests {
     #[test]
     fn whatever_the_page_loads_is_served() {
         for File { path, content, .. } in FILES.iter() {
-            for part in content.split(['"', '\'']).filter(|part| part.starts_with("/assets/") || part.starts_with("./"))
-            {
+            let is_loaded =
+                |part: &&str| part.starts_with("/assets/") || part.starts_with("./") && *part != "./types.d.ts";
+            for part in content.split(['"', '\'']).filter(is_loaded) {
                 let wanted = part.replace("./", if *path == "/" { "/" } else { "/assets/" });
                 assert!(is_page(wanted.split('#').next().unwrap()), "{path} loads {part}");
             }

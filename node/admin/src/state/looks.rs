@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use causeway_api::NodeView;
 use causeway_api::link::LinkView;
-use causeway_api::overview::{Flow, Totals};
+use causeway_api::overview::{Arrow, Flow, Totals};
+use causeway_api::situation::{Cause, MapInstance};
 use causeway_api::status::{ConditionView, EventView, StreamStatus};
 use causeway_core::bus::ReaderId;
 use causeway_core::ids::Timestamp;
@@ -74,11 +75,24 @@ pub(crate) struct Survey {
     pub(crate) view: Arc<State>,
     /// Sorted by name.
     pub(crate) rows: Vec<Row>,
-    pub(crate) sums: (Totals, Vec<Flow>),
+    pub(crate) sums: Sums,
     pub(crate) links: Vec<LinkView>,
+    /// Those of all links.
+    pub(crate) causes: Vec<Cause>,
+    pub(crate) instances: Vec<MapInstance>,
+    /// Revision of the instances' answers.
+    pub(crate) health: u64,
     pub(crate) nodes: Vec<NodeView>,
     pub(crate) readers: Vec<(ReaderId, RunState)>,
     pub(crate) events: Vec<EventView>,
+}
+
+/// Totals of all rows, of each pair of regions, and of each pair of instances.
+#[derive(Debug, Clone)]
+pub(crate) struct Sums {
+    pub(crate) totals: Totals,
+    pub(crate) flows: Vec<Flow>,
+    pub(crate) arrows: Vec<Arrow>,
 }
 
 /// A stream in a survey.

@@ -89,7 +89,7 @@ pub fn undecidable_without(view: &State, instance: &Name) -> Option<String> {
     let is_majority_left = all.saturating_sub(lost) > all / 2;
     (!is_majority_left).then(|| {
         let all = counted(all, "voter");
-        format!("region {region} of {instance} has {lost} of {all}: if it is lost, no majority is left to fail over")
+        format!("{instance} shares region {region} with {lost} of {all}: without them, no majority can fail over")
     })
 }
 

@@ -15,6 +15,7 @@ use super::links_of;
 use crate::context::{Asker, Committer, Context};
 use crate::judge::{Consent, Kind};
 use crate::moves::deadline;
+use crate::moves::plan::failover::copied_until;
 use crate::moves::plan::switchover::{handed_over, reason_to_wait, waits_because};
 use crate::moves::plan::{Accepted, Move, failover, known_skips, refusal, with_advice};
 use crate::offsets::skips::lasting;
@@ -186,7 +187,8 @@ fn steps(site: &Site, plan: &SitePlan, links: &[LinkPreview], has_to_wait: bool)
         (OperationKind::Failover, _) => {
             effects.push(match moving().try_fold(0, |most, link| Some(link.lost_seconds?.max(most))) {
                 Some(seconds) => {
-                    format!("messages of the last {seconds} s would be lost, or come back with their instance")
+                    let since = causeway_core::format::time(copied_until(causeway_replication::clock::now(), seconds));
+                    format!("messages that were stored after {since} would be missing until their instance returns")
                 }
                 None => "how much would be lost is not known".to_owned(),
             });

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use causeway_api::operation::{FollowerCost, MovePlan};
 use causeway_core::command::Command;
+use causeway_core::format::time;
+use causeway_core::ids::Timestamp;
 use causeway_core::operation::OperationKind;
 
 use super::Move;
@@ -11,7 +13,7 @@ use crate::context::Committer;
 use crate::judge::cluster::{ROUTE_INTERVAL, noticed_within};
 use crate::links::liveness::REQUEST_TIMEOUT;
 use crate::observe::Facts;
-use crate::text::joined;
+use crate::text::{counted, is_or_are, joined};
 
 /// Says what would happen.
 #[must_use]
@@ -81,14 +83,24 @@ pub(crate) fn opened_in_part(facts: &Facts<'_>) -> Option<String> {
     Some(format!("{} would be opened to producers, but {silent} only when it answers again", facts.link.standby()))
 }
 
+/// Time until which all messages are copied, from the age of the oldest one that may not be.
+pub(crate) fn copied_until(now: Timestamp, lost_seconds: u64) -> Timestamp {
+    Timestamp(now.0.saturating_sub_unsigned(lost_seconds.saturating_mul(1_000)))
+}
+
 fn effects(failover: &Move<'_>) -> Vec<String> {
     let (facts, link) = (&failover.judgement.facts, failover.link());
     let (from, to) = (&link.primary, link.standby());
     let lost = match (failover.lost_seconds(), failover.judgement.loss.not_copied) {
         (Some(0), _) => "everything that consumers could read is copied".to_owned(),
         (Some(seconds), lag) => {
-            let known = lag.map(|lag| format!(", {lag} known ones among them")).unwrap_or_default();
-            format!("messages of the last {seconds} s would be lost, or come back with {from}{known}")
+            let known = match (lag, facts.node.last_lag) {
+                (Some(lag), _) => format!("{} not copied yet", is_or_are(lag, "message")),
+                (None, Some(lag)) => format!("the last measured lag was {}", counted(lag, "message")),
+                (None, None) => "their number is not known".to_owned(),
+            };
+            let since = time(copied_until(facts.now, seconds));
+            format!("messages that {from} stored after {since} would be missing until it returns; {known}")
         }
         (None, _) => "how much would be lost is not known".to_owned(),
     };
