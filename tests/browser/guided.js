@@ -110,10 +110,10 @@ async function recover(browser) {
 
   const next = await colleague(browser, "");
   await next.follow("Continue the recovery");
-  await isAt(next, "Get a standby again", "causeway instance replace qingdao");
+  await isAt(next, "Point applications at the new primary", "causeway link moves dr");
   await next.sees(settings.hohhot);
   await ask("register", "beijing");
-  await next.page.reload();
+  await next.page.getByRole("heading", { name: "Get a standby again" }).click();
   await next.press("Replace qingdao");
   await next.submit({ "Instance that takes its place in all links": "beijing" }, "Replace", /beijing/, "qingdao");
   await next.sees("hohhot is protected again, by beijing.");

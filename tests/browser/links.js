@@ -87,7 +87,7 @@ async function failoverAndBack(user) {
   await user.sees("Start producers and consumers with the name servers of hohhot.");
   await user.dialog.getByText(settings.hohhot).waitFor();
   await user.press("Close");
-  await user.sees("Step 3 of 5: Get a standby again");
+  await user.sees("Step 2 of 5: Point applications at the new primary");
   await ask("produce at hohhot");
   await user.check("recover");
 

@@ -17,7 +17,7 @@ const VIEWS = [
   ["links/dr?tab=groups", "table"],
   ["protect", ".journey"],
   ["recover", ".journey"],
-  ["migration?old=hohhot&new=qingdao", ".findings"],
+  ["migration?old=hohhot&new=qingdao", ".facts"],
   ["migration?tab=finish&old=qingdao", ".findings"],
   ["buses", "table"],
   ["buses/shop", "table"],

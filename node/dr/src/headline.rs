@@ -101,11 +101,12 @@ fn of_judgement(judgement: &Judgement<'_>, silent_since: impl Fn(&Name) -> Optio
     causes.map(|cause| Cause { link: Some(name.clone()), ..cause }).collect()
 }
 
+/// The silence may have begun before anybody looked.
 fn silence(at: &Name, since: Timestamp, now: Timestamp) -> String {
     if seconds_between(since, now) < 1.0 {
         return format!("{at} does not answer");
     }
-    format!("{at} has not answered for {}", ago(since, now))
+    format!("{at} has not answered for at least {}", ago(since, now))
 }
 
 /// Adds what a failover would leave behind, and its command if one is possible.
@@ -117,11 +118,19 @@ fn lost_primary(judgement: &Judgement<'_>, cause: Cause, since: Option<Timestamp
         let effect = format!("{to} does not answer either: check the network of this node first");
         return Cause { kind: "instance_away".to_owned(), effect: Some(effect), advice: test, ..cause };
     }
+    if let Some(origin) = facts.instances.alive_before.as_ref().filter(|_| judgement.has(Kind::OriginAnswers)) {
+        let effect = format!("producers still use {origin}, but their messages do not reach {to}");
+        return Cause { kind: "instance_away".to_owned(), effect: Some(effect), advice: test, ..cause };
+    }
     let before = judgement.loss.rpo_seconds.zip(since).map(|(rpo, since)| rpo - seconds_between(since, facts.now));
     let effect = Some(match before {
         Some(before) => format!("{to} may lack the last {} of messages from {from}", seconds(before.max(1.0).ceil())),
         None => format!("{to} may lack messages from {from}; how many is not known"),
     });
+    // Streams that know their RPO have seen the silence begin.
+    let seen = before.and(since).filter(|since| seconds_between(*since, facts.now) >= 1.0);
+    let message = seen.map(|since| format!("{from} has not answered for {}", ago(since, facts.now)));
+    let cause = Cause { message: message.unwrap_or(cause.message), ..cause };
     if link.spec.direction == Direction::TwoWay {
         let advice = Some(format!("send producers to {to}, which is open"));
         return Cause { kind: "instance_away".to_owned(), effect, advice, ..cause };

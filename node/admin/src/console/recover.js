@@ -149,13 +149,14 @@ function failOverStep({ overview, item, failover, hasFailedOver }) {
  * @param {Api["InstanceView"] | undefined} primary
  * @returns {Step}
  */
-function moveApplications({ item, failover, hasFailedOver }, primary) {
+function moveApplications({ item, failover, hasFailedOver, hasStandby }, primary) {
   const rollCall = hasFailedOver ? failover?.roll_call : undefined;
   const missing = [rollCall?.topics, rollCall?.groups].some((all) => !all || all.stayed + all.silent + all.unknown > 0);
   return {
     title: t("Point applications at the new primary"),
     isDone: Boolean(rollCall?.complete && rollCall.knows_traffic && !missing),
-    isParallel: true,
+    // It is the urgent step until the roll call has a result. An application that is missing must not hide the rest.
+    isParallel: hasStandby || Boolean(rollCall?.complete),
     body: [
       paragraph(t("Clients that follow move by themselves. Each group continues at its replicated offset.")),
       hasFailedOver && primary && nameServers(primary),

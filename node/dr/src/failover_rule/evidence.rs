@@ -44,7 +44,7 @@ impl Evidence<'_> {
             return Some("no voter in a third region confirms it".to_owned());
         }
         let Some(loss) = self.loss else {
-            return Some("how much would be lost is not known".to_owned());
+            return Some("the number of messages at risk is not known".to_owned());
         };
         if loss > Duration::from_secs(rule.maximum_loss_seconds.into()) {
             return Some(format!("copying was more than {} behind", seconds(rule.maximum_loss_seconds.into())));

@@ -39,6 +39,17 @@ fn a_lost_primary_is_told_with_its_risk_and_the_failover() {
 }
 
 #[test]
+fn a_silence_whose_start_nobody_saw_is_a_lower_bound() {
+    let view = state();
+    let mut facts = sound(&view);
+    (facts.instances.silent_at_primary, facts.node.streams) = (away(), Vec::new());
+    let after_a_restart = of_judgement(&judge(facts), |_| Some(SILENT_SINCE)).remove(0);
+    assert_eq!(after_a_restart.message, "qingdao has not answered for at least 40 s");
+    let standby = of(&view, |facts| facts.instances.silent_at_standby = away()).remove(0);
+    assert_eq!(standby.message, "hohhot has not answered for at least 40 s");
+}
+
+#[test]
 fn a_failover_is_advised_only_where_it_can_work() {
     let advice = |causes: Vec<Cause>| Vec::from_iter(causes.into_iter().filter_map(|cause| cause.advice)).join("\n");
     let mut view = state();
@@ -54,6 +65,18 @@ fn a_failover_is_advised_only_where_it_can_work() {
     view.links.get_mut(&name("dr")).unwrap().spec.direction = Direction::TwoWay;
     let two_way = of(&view, |facts| facts.instances.silent_at_primary = away());
     assert_eq!(advice(two_way), "send producers to hohhot, which is open");
+}
+
+#[test]
+fn the_middle_of_a_chain_is_no_reason_to_fail_over_while_its_origin_answers() {
+    let view = state();
+    let mut facts = sound(&view);
+    (facts.instances.silent_at_primary, facts.instances.alive_before) = (away(), Some(name("beijing")));
+    let mut judgement = judge(facts);
+    judgement.findings.push(Finding::OriginAnswers(name("beijing")));
+    let [lost] = of_judgement(&judgement, |_| Some(SILENT_SINCE)).try_into().unwrap();
+    assert_eq!(lost.effect.unwrap(), "producers still use beijing, but their messages do not reach hohhot");
+    assert_eq!(lost.advice.unwrap(), "causeway instance test qingdao");
 }
 
 #[test]

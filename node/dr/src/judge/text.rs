@@ -56,7 +56,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
         NewQueues(count) => format!("new queues hold {} without a copy", messages(count)),
         QueuesEnded(streams) => streams.explain(format!("messages of {} would stay behind", streams.named())),
         PrimaryUnknown(failure) => format!("cannot check {from} for new messages: {failure}"),
-        LagUnknown => "how much would be lost is not known".to_owned(),
+        LagUnknown => "the number of messages at risk is not known".to_owned(),
         WayBackStopped(obstacle) | Undecided(obstacle) => obstacle.to_string(),
         WayBackInterrupted(streams) => {
             streams.explain(format!("messages of {to} do not reach {from}: {}", streams.named()))

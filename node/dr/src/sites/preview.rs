@@ -190,7 +190,7 @@ fn steps(site: &Site, plan: &SitePlan, links: &[LinkPreview], has_to_wait: bool)
                     let since = causeway_core::format::time(copied_until(causeway_replication::clock::now(), seconds));
                     format!("messages that were stored after {since} would be missing until their instance returns")
                 }
-                None => "how much would be lost is not known".to_owned(),
+                None => "the number of messages at risk is not known".to_owned(),
             });
             effects.push(format!("a stage would hold up the next one for at most {} s", plan.stage_seconds));
             effects.extend(site.current().map(|_| "this would replace the operation that is in progress".to_owned()));

@@ -102,7 +102,7 @@ fn effects(failover: &Move<'_>) -> Vec<String> {
             let since = time(copied_until(facts.now, seconds));
             format!("messages that {from} stored after {since} would be missing until it returns; {known}")
         }
-        (None, _) => "how much would be lost is not known".to_owned(),
+        (None, _) => "the number of messages at risk is not known".to_owned(),
     };
     let mut effects = vec![
         lost,
@@ -113,7 +113,7 @@ fn effects(failover: &Move<'_>) -> Vec<String> {
         },
         opened_in_part(facts).unwrap_or_else(|| format!("{to} would be opened to producers at once")),
         format!("{from} would be closed to them as soon as it answers"),
-        format!("what only {from} has would wait there: causeway link stranded {}", link.spec.name),
+        format!("stranded messages would stay at {from} until you decide: causeway link stranded {}", link.spec.name),
     ];
     effects.extend(match (was_open(facts), copy_back(facts)) {
         (Some(false), _) => None,
