@@ -28,7 +28,10 @@ run((browser) =>
     const text = words.join(" ");
     console.log(`${words.length} words: ${text}`);
     assert.ok(words.length < 100);
-    assert.match(text, /qingdao has not answered for .* hohhot may lack the last \d.* Fail over to hohhot/);
+    assert.match(
+      text,
+      /qingdao has not answered for .* hohhot may lack messages that qingdao stored after \d.* Fail over to hohhot/,
+    );
     assert.match(text, /qingdao primary no answer.* hohhot standby answers/);
     assert.doesNotMatch(text, /os error/);
     await user.check();

@@ -151,7 +151,9 @@ fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
     };
     let rows: Vec<Row> = statuses.into_iter().zip(view.streams.values()).map(row).collect();
     let (health, now) = (site.health.revision(), tokio::time::Instant::now());
-    let observe = |name: &Name| (name.clone(), Observed::of(&view, name, site.health.answer(name, now), &surveys));
+    let last_answer = |stream| Some(context.rates.last_lag(stream)?.0);
+    let observe =
+        |name: &Name| (name.clone(), Observed::of(&view, (name, site.health.answer(name, now)), &surveys, last_answer));
     let observed: BTreeMap<Name, Observed> = view.instances.keys().map(observe).collect();
     let mut by_link = summary::by_link(surveys);
     let shown = |link: &causeway_core::link::Link| {
@@ -187,7 +189,7 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
     let first = |state| rows.iter().copied().map(|row| &row.status).find(|status| ShownState::of(status) == state);
     let (faulted, blocked) = (first(ShownState::Faulted), first(ShownState::Blocked));
     let mut map = Map { instances: survey.instances.clone(), arrows };
-    map::assign_roles(&mut map.instances, &own_links);
+    map::assign_roles(&mut map.instances, view, &own_links);
     let mut causes = survey.causes.clone();
     causes.retain(|cause| cause.link.as_ref().is_some_and(sees_link));
     rows.retain(|row| selects(query, row));
@@ -221,6 +223,7 @@ fn overview(site: &AppState, survey: &Survey, who: &Identity, query: &OverviewQu
         blocked,
         readers: &readers,
         open_dead_letters,
+        is_limited: !who.sees_everything(),
         has_lost_events: losing_readers > 0,
     };
     Overview {

@@ -51,7 +51,7 @@ pub struct MapInstance {
     pub name: Name,
     /// Its region.
     pub region: Name,
-    /// True if a link has it as its primary, or copies both ways.
+    /// True if it takes the producers of a link.
     pub primary: bool,
     /// True if a link has it as its standby.
     pub standby: bool,
@@ -74,6 +74,8 @@ pub enum Health {
     Up,
     /// A broker that a link uses does not.
     Degraded,
+    /// None answers this node, but streams still read from them or have not timed out yet.
+    Unreached,
     /// None does.
     Down,
     /// This node cannot ask them, or has no recent answer.

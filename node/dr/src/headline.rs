@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use causeway_api::overview::{Map, ShownState, Totals};
 use causeway_api::situation::{Cause, Health, Severity};
 use causeway_api::status::StreamStatus;
-use causeway_core::format::{ago, counted, grouped, seconds};
+use causeway_core::format::{ago, counted, grouped, time};
 use causeway_core::ids::Timestamp;
 use causeway_core::link::{Direction, Link};
 use causeway_core::name::Name;
@@ -21,12 +21,14 @@ use crate::context::{Asker, Context};
 use crate::health::Observed;
 use crate::judge::cluster::by_hand;
 use crate::judge::{Finding, Goal, Judgement, Kind, Question, judge, text};
+use crate::moves::plan::failover::copied_until;
 use crate::observe::{Facts, Liveness};
 
 const MAXIMUM_CAUSES: usize = 10;
 
 /// Kinds that explain all others, in their order.
-const FIRST: [&str; 6] = ["primary_away", "no_majority", "moving", "instance_away", "standby_away", "undecided"];
+const FIRST: [&str; 7] =
+    ["primary_away", "no_majority", "moving", "standby_away", "instance_away", "instance_unreached", "undecided"];
 
 fn cause(kind: &str, severity: Severity, message: String) -> Cause {
     let (effect, why, advice, link, site, instance) = Default::default();
@@ -42,6 +44,9 @@ pub fn of_link<'a>(
 ) -> Vec<Cause> {
     let mut facts = Facts::surveyed(context, Asker::now(view, view, false), link, streams);
     facts.instances = Liveness::observed(instances).facts(view, link);
+    if facts.instances.silent_at_primary.failure().is_some() {
+        facts.read_last_lag(context);
+    }
     of_judgement(&judge(facts), |at| instances.get(at)?.silent_since())
 }
 
@@ -61,13 +66,14 @@ fn of_judgement(judgement: &Judgement<'_>, silent_since: impl Fn(&Name) -> Optio
         };
         match finding {
             Finding::PrimaryAway(_) | Finding::StandbyAway(_) if failing_over => None,
+            Finding::StandbyAway(_) if judgement.has(Kind::PrimaryAway) => None,
             Finding::PrimaryAway(failure) => {
                 Some(lost_primary(judgement, away("primary_away", from, &failure.why), silent_since(from)))
             }
             Finding::StandbyAway(failure) => Some(Cause {
                 effect: Some(format!("{from} has no standby in link {name}: its new messages are not protected")),
                 advice: Some(if link.undecided {
-                    format!("if it is gone for good: causeway instance replace {to} --with INSTANCE")
+                    format!("point applications at {from} (causeway link moves {name}); then start or replace {to}")
                 } else {
                     format!("causeway instance test {to}")
                 }),
@@ -83,7 +89,11 @@ fn of_judgement(judgement: &Judgement<'_>, silent_since: impl Fn(&Name) -> Optio
                     "{to} may have stranded messages, and nothing is copied from it until you decide"
                 )),
                 advice: Some(format!("causeway link stranded {name}")),
-                ..cause(&kind, Severity::Problem, format!("Link {name} failed over to {from}: a decision is open"))
+                ..cause(
+                    &kind,
+                    Severity::Problem,
+                    format!("Link {name} failed over to {from}: decide about stranded messages"),
+                )
             }),
             Finding::PrimaryBrokersAway(..)
             | Finding::StandbyBrokersAway(_)
@@ -122,13 +132,18 @@ fn lost_primary(judgement: &Judgement<'_>, cause: Cause, since: Option<Timestamp
         let effect = format!("producers still use {origin}, but their messages do not reach {to}");
         return Cause { kind: "instance_away".to_owned(), effect: Some(effect), advice: test, ..cause };
     }
-    let before = judgement.loss.rpo_seconds.zip(since).map(|(rpo, since)| rpo - seconds_between(since, facts.now));
-    let effect = Some(match before {
-        Some(before) => format!("{to} may lack the last {} of messages from {from}", seconds(before.max(1.0).ceil())),
+    let lag = judgement.loss.not_copied.or(facts.node.last_lag).filter(|lag| *lag > 0);
+    let copied = judgement.loss.rpo().map(|rpo| copied_until(facts.now, rpo.as_secs().saturating_add(1)));
+    let risk = match copied {
+        Some(at) => {
+            format!("{to} may lack messages that {from} stored after {} ({} ago)", time(at), ago(at, facts.now))
+        }
         None => format!("{to} may lack messages from {from}; how many is not known"),
-    });
+    };
+    let known = lag.map(|lag| format!("the last measured lag was {}", counted(lag, "message")));
+    let effect = Some(Vec::from_iter([risk].into_iter().chain(known)).join("; "));
     // Streams that know their RPO have seen the silence begin.
-    let seen = before.and(since).filter(|since| seconds_between(*since, facts.now) >= 1.0);
+    let seen = copied.and(since).filter(|since| seconds_between(*since, facts.now) >= 1.0);
     let message = seen.map(|since| format!("{from} has not answered for {}", ago(since, facts.now)));
     let cause = Cause { message: message.unwrap_or(cause.message), ..cause };
     if link.spec.direction == Direction::TwoWay {
@@ -160,6 +175,8 @@ pub struct Situation<'a> {
     pub readers: &'a BTreeMap<RunState, usize>,
     pub open_dead_letters: u64,
     pub has_lost_events: bool,
+    /// True if there may be streams that the user does not see.
+    pub is_limited: bool,
 }
 
 impl Situation<'_> {
@@ -177,19 +194,25 @@ impl Situation<'_> {
         if causes.is_empty() { vec![self.calm()] } else { causes }
     }
 
+    /// Instances that do not answer, if a stream needs them.
     fn lost_instances(&self) -> impl Iterator<Item = Cause> {
-        self.map.instances.iter().filter(|at| at.health == Health::Down).filter_map(|at| {
-            let arrows = self.map.arrows.iter().filter(|arrow| arrow.source == at.name || arrow.target == at.name);
-            let states = arrows.flat_map(|arrow| &arrow.totals.states);
+        self.map.instances.iter().filter_map(|at| {
+            let (name, arrows) = (&at.name, self.map.arrows.iter());
+            let states = arrows.filter(|it| it.source == *name || it.target == *name).flat_map(|it| &it.totals.states);
             let active = states.filter(|(state, _)| **state != ShownState::Paused).map(|(_, count)| count).sum();
-            let message = silence(&at.name, at.silent_since?, self.now);
-            (active > 0).then(|| Cause {
-                effect: Some(format!("{} cannot copy until it is back", streams(active))),
-                why: at.why.clone(),
-                advice: Some(format!("causeway instance test {}", at.name)),
-                instance: Some(at.name.clone()),
-                ..cause("instance_away", Severity::Problem, message)
-            })
+            let (cause, effect) = match at.health {
+                Health::Down if active > 0 => (
+                    cause("instance_away", Severity::Problem, silence(name, at.silent_since?, self.now)),
+                    format!("{} cannot copy until it is back", streams(active)),
+                ),
+                Health::Unreached if active > 0 => (
+                    cause("instance_unreached", Severity::Warning, format!("{name} does not answer this node")),
+                    "If it is lost, its streams time out within a minute, and the next step shows here".to_owned(),
+                ),
+                _ => return None,
+            };
+            let advice = Some(format!("causeway instance test {name}"));
+            Some(Cause { effect: Some(effect), why: at.why.clone(), advice, instance: Some(name.clone()), ..cause })
         })
     }
 
@@ -251,7 +274,8 @@ impl Situation<'_> {
     fn calm(&self) -> Cause {
         let Some((state, &number)) = self.totals.states.first_key_value() else {
             if self.readers.is_empty() {
-                return cause("empty", Severity::Fine, "Nothing is copied yet".to_owned());
+                let message = if self.is_limited { "Nothing is copied in your scope" } else { "Nothing is copied yet" };
+                return cause("empty", Severity::Fine, message.to_owned());
             }
             return cause("running", Severity::Fine, "No target or source needs attention".to_owned());
         };

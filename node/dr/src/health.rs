@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use causeway_api::situation::{ClientCount, Health};
 use causeway_core::error_code::ErrorCode;
-use causeway_core::ids::Timestamp;
+use causeway_core::ids::{StreamId, Timestamp};
 use causeway_core::name::Name;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
@@ -131,6 +131,8 @@ impl HealthBoard {
 pub enum Observed {
     /// With the brokers that answer.
     Answers(BTreeSet<String>),
+    /// It does not answer this node, but its streams run.
+    Unreached(RequestError),
     /// With the time since which it is silent at least.
     Silent(RequestError, Timestamp),
     /// With the reason, if it was asked.
@@ -139,8 +141,13 @@ pub enum Observed {
 
 impl Observed {
     /// An instance is not called silent while another node still reads from it.
-    #[must_use]
-    pub fn of(view: &State, name: &Name, answer: Option<Answer>, streams: &[StreamSurvey<'_>]) -> Self {
+    /// `last_answer` is the last time at which a stream is known to have had an answer from its source.
+    pub fn of(
+        view: &State,
+        (name, answer): (&Name, Option<Answer>),
+        streams: &[StreamSurvey<'_>],
+        last_answer: impl Fn(StreamId) -> Option<Timestamp>,
+    ) -> Self {
         let Some(Answer { brokers, since }) = answer else { return Self::Unknown(None) };
         let failure = match brokers {
             Ok(brokers) => return Self::Answers(brokers),
@@ -153,12 +160,15 @@ impl Observed {
                 && stream.current().next().is_some()
                 && view.link_of_stream(stream.committed).is_none_or(|link| protects(link, stream))
         });
-        let conditions = readers.map(|stream| &stream.condition);
-        if conditions.clone().any(|is| matches!(is.state, RunState::Running | RunState::CatchingUp)) {
-            return Self::Unknown(Some(format!("this node does not reach {name}, but its streams run")));
+        if readers.clone().any(|stream| matches!(stream.condition.state, RunState::Running | RunState::CatchingUp)) {
+            return Self::Unreached(failure);
         }
-        let unanswered = conditions.filter(|is| matches!(is.code, Some(ErrorCode::Unreachable | ErrorCode::TimedOut)));
-        Self::Silent(failure, unanswered.map(|is| is.since).max().map_or(since, |last| last.min(since)))
+        let unanswered = readers.clone().map(|stream| &stream.condition);
+        let unanswered = unanswered.filter(|is| matches!(is.code, Some(ErrorCode::Unreachable | ErrorCode::TimedOut)));
+        let interrupted = unanswered.map(|is| is.since).max();
+        // A stream may have been interrupted by its target first.
+        let answered = readers.filter_map(|stream| last_answer(stream.committed.id)).max();
+        Self::Silent(failure, interrupted.map_or(since, |at| answered.unwrap_or(at).max(at).min(since)))
     }
 
     /// Its health with the reason.
@@ -175,6 +185,7 @@ impl Observed {
                     (Health::Degraded, Some(format!("no answer from {} of {name}", joined(&away))))
                 }
             }
+            Self::Unreached(failure) => (Health::Unreached, Some(failure.why.clone())),
             Self::Silent(failure, _) => (Health::Down, Some(failure.why.clone())),
             Self::Unknown(why) => (Health::Unknown, why.clone()),
         }
@@ -215,12 +226,15 @@ mod tests {
     fn an_instance_is_silent_only_if_no_stream_reads_from_it() {
         let (view, at) = (state(), name("qingdao"));
         let mut streams = sound(&view).node.streams;
-        let observed = |code, streams: &[_]| Observed::of(&view, &at, Some(failed(code, NOW.0)), streams);
-        assert!(matches!(observed(ErrorCode::Unreachable, &streams), Observed::Unknown(Some(_))));
+        let observed = |code, streams: &[_]| Observed::of(&view, (&at, Some(failed(code, NOW.0))), streams, |_| None);
+        assert!(matches!(observed(ErrorCode::Unreachable, &streams), Observed::Unreached(_)));
         let condition = &mut streams[0].condition;
         (condition.state, condition.code) = (RunState::Blocked, Some(ErrorCode::Unreachable));
         condition.since = Timestamp(NOW.0 - 40_000);
         assert_eq!(observed(ErrorCode::Unreachable, &streams).silent_since(), Some(Timestamp(NOW.0 - 40_000)));
+        // Its target was away first.
+        let (answer, later) = (Some(failed(ErrorCode::Unreachable, NOW.0)), Some(Timestamp(NOW.0 - 8_000)));
+        assert_eq!(Observed::of(&view, (&at, answer), &streams, |_| later).silent_since(), later);
         // A refusal is an answer.
         assert_eq!(observed(ErrorCode::Unauthenticated, &streams).silent_since(), None);
         // An older fault says nothing about the silence.

@@ -84,7 +84,7 @@ impl Liveness {
         let known = instances.iter().filter_map(|(name, observed)| match observed {
             Observed::Answers(brokers) => Some((name.clone(), Ok(brokers.clone()))),
             Observed::Silent(failure, _) => Some((name.clone(), Err(failure.clone()))),
-            Observed::Unknown(_) => None,
+            Observed::Unreached(_) | Observed::Unknown(_) => None,
         });
         Self(known.collect())
     }
@@ -277,9 +277,13 @@ impl<'a> Facts<'a> {
         tokio::join!(standby, primary, both);
         let mut facts = Self { instances: read, ..Self::in_memory(context, asker, link) };
         if !asks_primary {
-            facts.node.last_lag = facts.outgoing().map(|stream| context.rates.last_lag(stream.committed.id)).sum();
+            facts.read_last_lag(context);
         }
         facts
+    }
+
+    pub(crate) fn read_last_lag(&mut self, context: &Context) {
+        self.node.last_lag = self.outgoing().map(|stream| Some(context.rates.last_lag(stream.committed.id)?.1)).sum();
     }
 
     /// Known clients of the primary.

@@ -1,5 +1,6 @@
 //! `causeway status`: the worst cause with its next step, and the current state of all streams.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use causeway_api::situation::{Cause, Severity};
@@ -79,7 +80,13 @@ fn headline_of(causes: &[Cause], width: usize) -> Vec<Line> {
     let mut lines = wrapped(&first.message, 0, tone);
     lines.extend(first.effect.iter().flat_map(|effect| wrapped(effect, 2, Tone::Plain)));
     lines.extend(first.advice.iter().flat_map(|advice| wrapped(&format!("next step: {advice}"), 2, Tone::Plain)));
-    lines.extend(others.iter().flat_map(|other| wrapped(&format!("also: {}", other.message), 2, Tone::Quiet)));
+    // Each link of a lost instance has the same message.
+    let others = others
+        .iter()
+        .filter_map(|other| if other.message == first.message { other.effect.as_ref() } else { Some(&other.message) });
+    let mut shown = BTreeSet::from_iter(&first.effect);
+    let others = others.filter(|text| shown.insert(*text));
+    lines.extend(others.flat_map(|text| wrapped(&format!("also: {text}"), 2, Tone::Quiet)));
     lines.push(Line::default());
     lines
 }

@@ -76,14 +76,15 @@ fn the_headline_has_the_cause_the_risk_the_next_step_and_the_symptoms() {
     let causes = serde_json::json!([
         {
             "kind": "primary_away", "severity": "problem", "message": "qingdao has not answered for 40 s",
-            "effect": "hohhot may lack the last 3.0 s of messages from qingdao", "advice": "causeway link failover dr --to hohhot",
+            "effect": "hohhot may lack messages from qingdao; how many is not known", "advice": "causeway link failover dr --to hohhot",
         },
+        { "kind": "primary_away", "severity": "problem", "message": "qingdao has not answered for 40 s" },
         { "kind": "streams_blocked", "severity": "warning", "message": "10 streams interrupted, retrying" },
     ]);
     let lines = super::headline_of(&serde_json::from_value::<Vec<_>>(causes).unwrap(), 100);
     let expected = [
         "qingdao has not answered for 40 s",
-        "  hohhot may lack the last 3.0 s of messages from qingdao",
+        "  hohhot may lack messages from qingdao; how many is not known",
         "  next step: causeway link failover dr --to hohhot",
         "  also: 10 streams interrupted, retrying",
         "",

@@ -74,8 +74,8 @@ fn a_lost_primary_of_a_thousand_topics_is_understood_on_the_first_screen() {
     let mut qingdao = Some(qingdao);
     browser::run("first-screen.js", &settings(&node), |_, _| json!(qingdao.take().is_some()));
     let status = run("status");
-    let lines = Vec::from_iter(status.lines().take(3));
+    let lines = Vec::from_iter(status.lines().take(4));
     assert!(lines[0].starts_with("qingdao has not answered for "), "{lines:?}");
-    assert!(lines[1].starts_with("  hohhot may lack the last "), "{lines:?}");
-    assert_eq!(lines[2], "  next step: causeway link failover dr --to hohhot");
+    assert!(lines[1].starts_with("  hohhot may lack messages that qingdao stored after "), "{lines:?}");
+    assert!(lines.contains(&"  next step: causeway link failover dr --to hohhot"), "{lines:?}");
 }

@@ -41,6 +41,7 @@ function nextStep({ kind, link: name, site }, { links, causes = [] }) {
     case "undecided":
       return recover;
     case "instance_away":
+    case "instance_unreached":
       return [t("Test the instance"), "/instances"];
     case "no_majority":
       return [t("Show the nodes"), "/nodes"];

@@ -18,6 +18,7 @@ const URGENCY = ["faulted", "blocked", "slow", "starting", "catching_up", "runni
 const HEALTH = {
   up: ["ok", t("answers")],
   degraded: ["warning", t("a broker is down")],
+  unreached: ["warning", t("no answer to this node")],
   down: ["failed", t("no answer")],
   unknown: ["unknown", t("not checked")],
 };
@@ -153,9 +154,12 @@ function arrow(overview, { source, target, links, totals }, place) {
   const rpo = state === "paused" ? t("not guaranteed") : figure(format.duration(totals.rpo_seconds));
   const isFlowing = !isCut && state !== "paused";
   const name =
-    links.length === 1
-      ? link(`/links/${links[0]}`, links[0])
-      : link(links.length > 0 ? "/links" : `/streams?search=${source}/`, format.streams(totals.streams));
+    links.length > 1
+      ? link("/links", t("{} links", links.length))
+      : link(
+          links[0] ? `/links/${links[0]}` : `/streams?search=${source}/`,
+          links[0] ?? format.streams(totals.streams),
+        );
   return el(
     "div",
     {

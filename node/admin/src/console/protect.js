@@ -151,7 +151,7 @@ function rehearse(item, moves, now) {
   const [name, home, away] = [item?.name ?? "NAME", item?.source ?? "PRIMARY", item?.target ?? "STANDBY"];
   const isMoving = Boolean(item && moveOf(item));
   const isAway = item?.primary === away;
-  const wasAway = moves.some(({ kind, opened, ended }) => kind === "switchover" && opened && ended);
+  const wasAway = moves.some(({ kind, opened, ended }) => opened && (ended || kind === "failover"));
   const move = item && isMoving && progress(item, now);
   const start =
     item &&
@@ -172,7 +172,7 @@ function rehearse(item, moves, now) {
         !isAway && move,
       ],
       buttons: (!isAway || !wasAway) && start,
-      commands: [`causeway link switchover ${name} --to ${away}`],
+      commands: [`causeway link switchover ${name} --to ${isAway && !wasAway ? home : away}`],
     },
     {
       title: t("Switch back"),

@@ -4,8 +4,8 @@
 /** @import { Api, Page } from "./types.d.ts" */
 /** @import { Step } from "./journey.js" */
 
-import { may, mayAll } from "./api.js";
-import { change, prepared } from "./change.js";
+import { may, mayAll, path } from "./api.js";
+import { change, pauseOrResume, prepared } from "./change.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
 import { editInstance } from "./instances.js";
@@ -22,7 +22,7 @@ import {
 import { failOver, nameServers, refill } from "./link-changes.js";
 import { rollCallSummary } from "./link-moves.js";
 import { progress } from "./link.js";
-import { ends, standbyOf } from "./lists.js";
+import { ends, isPaused, standbyOf } from "./lists.js";
 import { healthOf } from "./map.js";
 import { button, empty, heading, link, notice, refusal } from "./parts.js";
 import { call, request } from "./routes.js";
@@ -65,7 +65,11 @@ export default function show(page) {
     const now = incident();
     const options = links().map(({ name }) => /** @type {[string, string]} */ ([name, name]));
     chooseLink(chooser, options, { current: page.name, address: "/recover" });
-    if (!now) return update(list, empty(t("No such link."), " ", link("/protect", t("Protect a cluster"))));
+    if (!now)
+      return update(
+        list,
+        empty(t("There is no such link, or it is outside your scope."), " ", link("/protect", t("Protect a cluster"))),
+      );
     const steps = [
       failOverStep(now),
       moveApplications(now, primary().value),
@@ -134,12 +138,19 @@ function failOverStep({ overview, item, failover, hasFailedOver }) {
     t("{} takes producers.", item.primary),
     since && [" ", t("Messages that {} stored after {} may be stranded there.", failover.from, since)],
   );
-  const canStart = may("operator") && !hasFailedOver && !lacksMajority && item.operation?.kind !== "failover";
+  const canStart =
+    may("operator") &&
+    !hasFailedOver &&
+    !lacksMajority &&
+    healthOf(overview, to) !== "down" &&
+    item.operation?.kind !== "failover";
   return {
     title: t("Fail over"),
     isDone: hasFailedOver,
     body: moveOf(item) ? progress(item, overview.at) : hasFailedOver ? after : before,
-    buttons: canStart && button(t("Fail over to {}", to), () => failOver(item), lost ? "danger" : "caution"),
+    buttons:
+      canStart &&
+      button(t("Fail over to {}", to), () => failOver(item), lost?.kind === "primary_away" ? "danger" : "caution"),
     commands: [`causeway link failover ${item.name} --to ${to}`],
   };
 }
@@ -253,7 +264,12 @@ function checkReadiness({ item, hasStandby }, readiness) {
       ),
       isDue && whatIsMissing(item, readiness),
     ],
-    buttons: isDue && may("operator") && button(t("Refill"), () => refill(item)),
+    buttons:
+      isDue &&
+      may("operator") &&
+      (isPaused(item)
+        ? pauseOrResume(item.name, path`/v1/links/${item.name}`, true)
+        : button(t("Refill"), () => refill(item))),
     commands: [`causeway link readiness ${item.name}`, `causeway link refill ${item.name}`],
   };
 }

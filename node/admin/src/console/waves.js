@@ -80,7 +80,7 @@ export function waveTable(links, to, check) {
     [t("Wave"), ({ name }) => link(`/links/${name}`, name)],
     [t("State"), linkBadge],
     [t("Lag"), ({ figures }) => format.count(figures.lag_messages), "number"],
-    [t("Producers send to"), (item) => (moveOf(item) ? t("moving to {}", item.operation?.to) : item.primary)],
+    [t("Primary"), (item) => (moveOf(item) ? t("moving to {}", item.operation?.to) : item.primary)],
   ];
   return table([...columns, actionColumn(buttons)], links);
 }

@@ -67,9 +67,11 @@ fn directions(link: &Link) -> impl Iterator<Item = (&Name, &Name)> {
     [(&link.primary, link.standby())].into_iter().chain(back).filter(|_| !link.extensions.is_spare)
 }
 
-pub(super) fn assign_roles(instances: &mut [MapInstance], links: &[&Link]) {
+pub(super) fn assign_roles(instances: &mut [MapInstance], view: &State, links: &[&Link]) {
+    // The middle of a chain only passes messages on.
+    let first = Vec::from_iter(links.iter().filter(|link| view.links_before(link).is_empty()));
     for at in instances {
-        at.primary = links.iter().flat_map(|link| directions(link)).any(|(from, _)| *from == at.name);
+        at.primary = first.iter().flat_map(|link| directions(link)).any(|(from, _)| *from == at.name);
         at.standby = links
             .iter()
             .filter(|link| link.spec.direction == Direction::OneWay)

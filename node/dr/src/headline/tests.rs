@@ -24,17 +24,30 @@ fn of(view: &State, change: impl FnOnce(&mut Facts<'_>)) -> Vec<Cause> {
 
 fn ranked(map: &Map, state: ShownState, of_links: Vec<Cause>) -> Vec<Cause> {
     let totals = Totals { streams: 1_000, states: [(state, 1_000)].into(), ..Totals::default() };
-    let (faulted, blocked, no_majority, open_dead_letters, has_lost_events) = Default::default();
+    let (faulted, blocked, no_majority, open_dead_letters, has_lost_events, is_limited) = Default::default();
     let (now, totals, readers) = (NOW, &totals, &BTreeMap::new());
-    Situation { now, no_majority, map, totals, faulted, blocked, readers, open_dead_letters, has_lost_events }
-        .causes(of_links)
+    Situation {
+        now,
+        no_majority,
+        map,
+        totals,
+        faulted,
+        blocked,
+        readers,
+        open_dead_letters,
+        has_lost_events,
+        is_limited,
+    }
+    .causes(of_links)
 }
 
 #[test]
 fn a_lost_primary_is_told_with_its_risk_and_the_failover() {
     let [lost] = of(&state(), |facts| facts.instances.silent_at_primary = away()).try_into().unwrap();
     assert_eq!((&*lost.kind, &*lost.message), ("primary_away", "qingdao has not answered for 40 s"));
-    assert_eq!(lost.effect.unwrap(), "hohhot may lack the last 3.0 s of messages from qingdao");
+    let copied = time(Timestamp(NOW.0 - 43_000));
+    let risk = format!("hohhot may lack messages that qingdao stored after {copied} (43 s ago)");
+    assert_eq!(lost.effect.unwrap(), format!("{risk}; the last measured lag was 5 messages"));
     assert_eq!(lost.advice.unwrap(), "causeway link failover dr --to hohhot");
 }
 
@@ -55,7 +68,7 @@ fn a_failover_is_advised_only_where_it_can_work() {
     let mut view = state();
     let both =
         of(&view, |facts| (facts.instances.silent_at_primary, facts.instances.silent_at_standby) = (away(), away()));
-    assert_eq!(advice(both), "causeway instance test qingdao\ncauseway instance test hohhot");
+    assert_eq!(advice(both), "causeway instance test qingdao");
     let without_majority = of(&view, |facts| {
         (facts.instances.silent_at_primary, facts.node.no_majority) = (away(), Some("no leader".to_owned()));
     });
@@ -115,6 +128,10 @@ fn a_lost_instance_is_named_once_and_only_if_a_stream_needs_it() {
     let effect = Some("2 streams cannot copy until it is back".to_owned());
     assert_eq!(words(ShownState::Blocked, Vec::new()), [("instance_away".to_owned(), effect)]);
     assert_eq!(words(ShownState::Paused, Vec::new()), [("running".to_owned(), None)]);
+    let mut frozen = map(ShownState::Running);
+    frozen.instances[0].health = Health::Unreached;
+    let first = ranked(&frozen, ShownState::Running, Vec::new()).remove(0);
+    assert_eq!((first.severity, &*first.message), (Severity::Warning, "qingdao does not answer this node"));
     let of_link = of(&state(), |facts| facts.instances.silent_at_primary = away());
     assert_eq!(words(ShownState::Blocked, of_link).len(), 1);
 }

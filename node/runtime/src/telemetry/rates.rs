@@ -224,10 +224,10 @@ impl RateHistory {
         points.map(|(at, point)| RatePoint { at: *at, ..**point }).collect()
     }
 
-    /// The latest lag in messages that was known in the last hour.
+    /// The latest lag in messages that was known in the last hour, with its time. The source still answered then.
     #[must_use]
-    pub fn last_lag(&self, stream: StreamId) -> Option<u64> {
-        self.lock().streams.get(&stream)?.points.iter().rev().find_map(|(_, point)| point.lag_messages)
+    pub fn last_lag(&self, stream: StreamId) -> Option<(Timestamp, u64)> {
+        self.lock().streams.get(&stream)?.points.iter().rev().find_map(|(at, point)| Some((*at, point.lag_messages?)))
     }
 
     /// Number of times that streams and partitions became blocked or faulted, by code. Codes that never occurred are
