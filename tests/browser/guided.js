@@ -23,6 +23,14 @@ async function isAt(user, title, command) {
   if (user.isChinese) assert.deepEqual(await user.english(), []);
 }
 
+// An operator would not switch a link whose streams still start.
+async function running(user, link, streams) {
+  for (let tries = 0; (await ask("get", `/v1/links/${link}`)).figures.stream_states.running !== streams; tries += 1) {
+    assert.ok(tries < 180, `${link} does not run`);
+    await user.page.waitForTimeout(500);
+  }
+}
+
 async function protect(browser) {
   const user = await colleague(browser, "", { locale: "zh-CN" });
   await user.follow("保护集群");
@@ -47,6 +55,7 @@ async function protect(browser) {
 
   const next = await colleague(browser, "protect", { locale: "zh-CN", colorScheme: "dark" });
   await isAt(next, "切回", "causeway link switchover dr --to qingdao");
+  await running(next, "dr", 4);
   await switchOver(next, "qingdao");
   await user.sees("qingdao 已受保护，试切已完成。");
   const { items } = await ask("get", "/v1/links/dr/moves");
@@ -78,6 +87,7 @@ async function migrate(browser) {
   };
   for (const wave of ["old-wave-1", "old-wave-2"]) {
     await isAt(next, "Move one wave after the other", `causeway link switchover ${wave} --to new`);
+    await running(next, wave, 1);
     await next.press(`Switch over ${wave}`);
     await next.submit(NO_WAIT, "Switch over", /new/, wave);
   }
@@ -99,6 +109,7 @@ async function migrate(browser) {
 
 async function recover(browser) {
   const user = await colleague(browser, "");
+  await running(user, "dr", 4);
   await ask("lose qingdao");
   await user.follow("Fail over to hohhot");
   await user.dialog.waitFor();

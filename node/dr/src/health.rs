@@ -13,6 +13,7 @@ use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::survey::StreamSurvey;
+use causeway_runtime::telemetry::rates::POINT_MILLISECONDS;
 use tokio::time::Instant;
 
 use crate::context::Context;
@@ -166,8 +167,9 @@ impl Observed {
         let unanswered = readers.clone().map(|stream| &stream.condition);
         let unanswered = unanswered.filter(|is| matches!(is.code, Some(ErrorCode::Unreachable | ErrorCode::TimedOut)));
         let interrupted = unanswered.map(|is| is.since).max();
-        // A stream may have been interrupted by its target first.
+        // A stream may have been interrupted by its target first. Answers are noted only at the end of each point.
         let answered = readers.filter_map(|stream| last_answer(stream.committed.id)).max();
+        let answered = answered.map(|at| Timestamp(at.0.saturating_add(POINT_MILLISECONDS)));
         Self::Silent(failure, interrupted.map_or(since, |at| answered.unwrap_or(at).max(at).min(since)))
     }
 
@@ -233,8 +235,11 @@ mod tests {
         condition.since = Timestamp(NOW.0 - 40_000);
         assert_eq!(observed(ErrorCode::Unreachable, &streams).silent_since(), Some(Timestamp(NOW.0 - 40_000)));
         // Its target was away first.
-        let (answer, later) = (Some(failed(ErrorCode::Unreachable, NOW.0)), Some(Timestamp(NOW.0 - 8_000)));
-        assert_eq!(Observed::of(&view, (&at, answer), &streams, |_| later).silent_since(), later);
+        let (answer, later) = (Some(failed(ErrorCode::Unreachable, NOW.0)), Some(Timestamp(NOW.0 - 18_000)));
+        assert_eq!(
+            Observed::of(&view, (&at, answer), &streams, |_| later).silent_since(),
+            Some(Timestamp(NOW.0 - 8_000))
+        );
         // A refusal is an answer.
         assert_eq!(observed(ErrorCode::Unauthenticated, &streams).silent_since(), None);
         // An older fault says nothing about the silence.

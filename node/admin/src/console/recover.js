@@ -4,7 +4,7 @@
 /** @import { Api, Page } from "./types.d.ts" */
 /** @import { Step } from "./journey.js" */
 
-import { may, mayAll, path } from "./api.js";
+import { may, mayAll, names, path } from "./api.js";
 import { change, pauseOrResume, prepared } from "./change.js";
 import { el, put, update } from "./elements.js";
 import * as format from "./format.js";
@@ -184,9 +184,6 @@ function moveApplications({ item, failover, hasFailedOver, hasStandby }, primary
  */
 function getStandby({ overview, item, hasFailedOver, hasStandby }) {
   const old = hasFailedOver ? standbyOf(item) : item.primary;
-  const others = (overview.map?.instances ?? [])
-    .map(({ name }) => name)
-    .filter((name) => name !== old && name !== item.primary);
   const canReplace = hasFailedOver && !hasStandby && mayAll("admin");
   return {
     title: t("Get a standby again"),
@@ -204,7 +201,11 @@ function getStandby({ overview, item, hasFailedOver, hasStandby }) {
         t("Add instance"),
         prepared(() => editInstance()),
       ),
-      others.length > 0 && button(t("Replace {}", old), () => replace(old, others), "caution"),
+      button(
+        t("Replace {}", old),
+        prepared(() => replace(old, item.primary)),
+        "caution",
+      ),
     ],
     commands: [`causeway instance replace ${old} --with INSTANCE`],
   };
@@ -212,13 +213,25 @@ function getStandby({ overview, item, hasFailedOver, hasStandby }) {
 
 /**
  * @param {string} name
- * @param {string[]} options
+ * @param {string} primary
  */
-function replace(name, options) {
+async function replace(name, primary) {
+  const others = (await names("/v1/instances")).filter((other) => other !== name && other !== primary);
+  const options = [["", t("Choose …")], ...others];
+  const hint = others.length === 0 && t("Add an instance first.");
   change({
     title: t("Replace {}", name),
     confirm: t("Replace"),
-    fields: [{ path: "with", label: t("Instance that takes its place in all links"), kind: "select", options }],
+    fields: [
+      {
+        path: "with",
+        label: t("Instance that takes its place in all links"),
+        kind: "select",
+        options,
+        required: true,
+        hint,
+      },
+    ],
     request: (/** @type {{ with: string }} */ query) =>
       request("POST /v1/instances/{name}:replace", { path: { name }, query }),
     danger: true,
