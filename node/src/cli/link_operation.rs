@@ -134,13 +134,14 @@ fn ended(session: &mut Session, link: LinkView, to: &Name, is_abort: bool) -> Re
 }
 
 /// Shows the addresses that applications need now, and which messages a failover has left behind. The move has
-/// succeeded, so a failed request only leaves out its line.
+/// succeeded, so a failed request only leaves out its line. These are remarks: scripts read
+/// the last line of the result.
 fn tell_applications(session: &mut Session, link: &Name, primary: &Name) {
     let instance = session.api.get(&format!("/v1/instances/{primary}"));
     if let Ok(InstanceView { rocketmq, .. }) = instance.and_then(|answer| session.api.read(&answer)) {
         let servers = rocketmq.name_servers.join(";");
         if !servers.is_empty() {
-            session.screen.line(format!("start applications that do not follow with these name servers: {servers}"));
+            session.screen.remark(format!("start applications that do not follow with these name servers: {servers}"));
         }
     }
     let moves = session.api.get(&format!("{}/moves", path(link.as_str())));
@@ -150,7 +151,7 @@ fn tell_applications(session: &mut Session, link: &Name, primary: &Name) {
         latest
     {
         let since = time(Timestamp(began.0.saturating_sub_unsigned(lost.saturating_mul(1_000))));
-        session.screen.line(format!("messages that {from} stored after {since} may be stranded there"));
+        session.screen.remark(format!("messages that {from} stored after {since} may be stranded there"));
     }
 }
 

@@ -198,7 +198,10 @@ impl Loss {
 
         qingdao.lose();
         reader.repeat("causeway status");
-        reader.run("link failover");
+        let failover = reader.shell(reader.take("link failover"));
+        assert!(succeeded(&failover).contains("hohhot takes producers"));
+        let remarks = String::from_utf8_lossy(&failover.stderr);
+        assert!(remarks.contains(&format!("these name servers: {at_hohhot}")), "{remarks}");
         estate.move_to(&at_hohhot);
         estate.send(5, None);
         estate.consume_from(0);
