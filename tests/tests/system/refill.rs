@@ -35,7 +35,7 @@ fn undispatched_messages_are_no_loss_and_the_decision_waits_for_the_refill_of_lo
 
     pair.source.stub.store().truncate(&topic(0), 0, 2);
     wait(&pair.node, LINK, "the comparison", |link| link["comparing"] == true);
-    assert!(pair.run("link stranded dr").contains("continue: causeway link divergence dr --copy"));
+    assert!(pair.run("link stranded dr").contains("continue: causeway link stranded dr --copy"));
     assert!(pair.run("link stranded dr --copy").contains("copied now: 0 messages"));
     estate.wait_copied(&pair.source.stub.address(), 0);
 }
