@@ -1,4 +1,4 @@
-// What operators do now and then: further settings of a link, verification, brokers, backups, and who has consumed a
+// Occasional tasks of operators: further settings of a link, verification, brokers, backups, and who has consumed a
 // message. The cluster is the same afterwards.
 
 const assert = require("node:assert/strict");

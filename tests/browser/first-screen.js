@@ -1,4 +1,4 @@
-// What a laptop shows first when the primary of a thousand topics is lost.
+// The first screen of a laptop when the primary of a thousand topics is lost.
 
 const assert = require("node:assert/strict");
 const { ask, run, settings } = require("./harness.js");

@@ -109,13 +109,13 @@ pub struct MessageAtInstance {
 pub struct MessageConsumer {
     /// The group.
     pub group: String,
-    /// What its offset says.
+    /// Meaning of its offset.
     pub state: Consumption,
     /// Its committed offset in the message's queue: the next one to consume.
     pub offset: Option<i64>,
 }
 
-/// What the committed offset of a group says about a message.
+/// State of a message by a group's committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -29,7 +29,7 @@ pub struct Cause {
     pub severity: Severity,
     /// The cause in a few words.
     pub message: String,
-    /// What is at risk.
+    /// The risk.
     pub effect: Option<String>,
     /// The error behind it.
     pub why: Option<String>,
@@ -55,7 +55,7 @@ pub struct MapInstance {
     pub primary: bool,
     /// True if a link has it as its standby.
     pub standby: bool,
-    /// Whether its brokers answer.
+    /// Health of its brokers.
     pub health: Health,
     /// The reason, unless it is `up`.
     pub why: Option<String>,
@@ -65,7 +65,7 @@ pub struct MapInstance {
     pub clients: Option<ClientCount>,
 }
 
-/// Whether the brokers of an instance answer.
+/// Health of an instance, by the brokers that answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "InstanceHealth"))]
 #[serde(rename_all = "snake_case")]

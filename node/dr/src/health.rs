@@ -1,4 +1,4 @@
-//! Whether instances answer, for the headline and the map. They are asked only while somebody looks.
+//! Health of instances, for the headline and the map. They are asked only while somebody looks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};

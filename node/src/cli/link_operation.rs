@@ -8,9 +8,9 @@ use causeway_api::moves::{MoveList, MoveRecordView};
 use causeway_api::operation::OperationView;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::format::{counted, time};
-use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
+use causeway_dr::moves::plan::failover::copied_until;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
@@ -150,7 +150,7 @@ fn tell_applications(session: &mut Session, link: &Name, primary: &Name) {
     if let Some(MoveRecordView { kind: OperationKind::Failover, from, began, lost_seconds: Some(lost @ 1..), .. }) =
         latest
     {
-        let since = time(Timestamp(began.0.saturating_sub_unsigned(lost.saturating_mul(1_000))));
+        let since = time(copied_until(began, lost));
         session.screen.remark(format!("messages that {from} stored after {since} may be stranded there"));
     }
 }
@@ -230,6 +230,8 @@ pub fn line(operation: &OperationView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use causeway_core::ids::Timestamp;
+
     use super::*;
 
     #[test]

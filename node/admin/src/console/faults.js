@@ -1,4 +1,4 @@
-// What a stream cannot decide by itself: stopped queues, and messages that could not be copied.
+// Faults of a stream that need a decision: stopped queues, and messages that could not be copied.
 
 import { get, may, path } from "./api.js";
 import { change, report } from "./change.js";

@@ -1,5 +1,5 @@
 // @ts-check
-// What the guided pages share: a list of steps, each with its commands.
+// Shared parts of the guided pages: a list of steps, each with its commands.
 //
 // Every step is judged by what the node reports. Nothing is kept in the browser, so a colleague can continue.
 
@@ -62,6 +62,14 @@ export function journey(steps, finished) {
     current && el("p", { class: "subline" }, t("Step {} of {}: {}", reached + 1, steps.length, current.title)),
   ];
   return [el("div", { role: "status" }, place), el("ol", { class: "journey" }, items)];
+}
+
+/**
+ * The links that can be switched over and failed over.
+ * @param {Api["Overview"] | undefined} overview
+ */
+export function movableLinks(overview) {
+  return overview?.links.filter(({ direction, spare }) => direction === "one_way" && !spare) ?? [];
 }
 
 /** @param {Content[]} parts */

@@ -9,7 +9,7 @@
 import { el } from "./elements.js";
 import * as format from "./format.js";
 import { figure, link } from "./parts.js";
-import { badge, nodeState, tone } from "./states.js";
+import { badge, isNodeAway, tone } from "./states.js";
 import { t } from "./texts.js";
 
 const URGENCY = ["faulted", "blocked", "slow", "starting", "catching_up", "running", "paused"];
@@ -114,7 +114,7 @@ export function layOut(root) {
 /** @param {Api["NodeView"][]} nodes */
 function nodeCount(nodes) {
   if (nodes.length === 0) return null;
-  const away = nodes.filter((node) => ["down", "silent", "away"].includes(nodeState(node))).length;
+  const away = nodes.filter(isNodeAway).length;
   if (away > 0) return link("/nodes", t("{}/{} nodes down", away, nodes.length), "failed");
   return link("/nodes", nodes.length === 1 ? t("1 node") : t("{} nodes", nodes.length));
 }

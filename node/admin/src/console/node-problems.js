@@ -1,6 +1,6 @@
 // Problems of Causeway's own nodes.
 
-import { nodeState, word } from "./states.js";
+import { isNodeAway, nodeState, word } from "./states.js";
 import { t } from "./texts.js";
 
 export function tasks(node) {
@@ -9,7 +9,7 @@ export function tasks(node) {
 
 // Problems of the cluster itself: a missing leader, nodes that are not up, failed background tasks.
 export function clusterProblems({ nodes, raft, node: own }) {
-  const troubled = nodes.filter((node) => ["down", "silent", "away"].includes(nodeState(node)));
+  const troubled = nodes.filter(isNodeAway);
   const failing = nodes.filter((node) => tasks(node).some((task) => !task.running));
   return [
     raft.removed && t("{} was removed from its cluster: what it shows is old.", own.name),

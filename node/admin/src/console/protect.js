@@ -12,6 +12,7 @@ import {
   chooseLink,
   isReady,
   journey,
+  movableLinks,
   paragraph,
   polled,
   polledMoves,
@@ -36,7 +37,7 @@ export default function show(page) {
   put(page.root, heading(t("Protect a cluster"), intro, chooser), list);
   /** @type {Api["Overview"] | undefined} */
   let overview;
-  const links = () => overview?.links.filter(({ direction, spare }) => direction === "one_way" && !spare) ?? [];
+  const links = () => movableLinks(overview);
   const chosen = () => links().find(({ name }) => !page.name || name === page.name);
   const draw = () => {
     if (!overview) return;

@@ -13,6 +13,7 @@ import {
   chooseLink,
   isReady,
   journey,
+  movableLinks,
   paragraph,
   polled,
   polledMoves,
@@ -45,7 +46,7 @@ export default function show(page) {
   put(page.root, heading(t("Recover from a lost region"), null, chooser), list);
   /** @type {Api["Overview"] | undefined} */
   let overview;
-  const links = () => overview?.links.filter(({ direction, spare }) => direction === "one_way" && !spare) ?? [];
+  const links = () => movableLinks(overview);
   // The page stays with the link that it has chosen.
   const chosen = () => links().find(({ name }) => name === page.name);
 
@@ -108,9 +109,8 @@ export default function show(page) {
 
 /** @param {Incident} incident */
 function otherLinks({ overview, item }) {
-  const others = overview.links.filter(
-    (other) =>
-      other !== item && !other.spare && other.direction === "one_way" && healthOf(overview, other.primary) === "down",
+  const others = movableLinks(overview).filter(
+    (other) => other !== item && healthOf(overview, other.primary) === "down",
   );
   const links = others.map(({ name }) => [" ", link(`/recover/${name}`, name)]);
   return others.length > 0 && notice("warning", t("These links have lost their primary too:"), links);

@@ -98,3 +98,5 @@ export function nodeState(node) {
   if (node.leaving) return "stopping";
   return node.draining ? (node.partitions === 0 ? "drained" : "draining") : "up";
 }
+
+export const isNodeAway = (node) => ["down", "silent", "away"].includes(nodeState(node));

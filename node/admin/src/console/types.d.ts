@@ -31,7 +31,7 @@ export type Answer<R extends Route> =
 /** Everything that `el` and `update` take as children. */
 export type Content = Node | string | number | false | null | undefined | Content[];
 
-/** What a view gets: see console.js. */
+/** The argument of a view: see console.js. */
 export interface Page {
   name?: string;
   query: Record<string, string | undefined>;

@@ -8,7 +8,7 @@ use causeway_core::user::Role;
 use crate::http::answer::Error;
 use crate::http::identity::Identity;
 
-/// Who may send a request. Each role includes the lower ones.
+/// Users who may send a request. Each role includes the lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Permission {
     /// Anyone, without credentials. Another spelling of the path requires an administrator.

@@ -127,7 +127,7 @@ fn pattern(path: &str) -> String {
     path.split_inclusive('}').map(piece).collect()
 }
 
-/// What the declared routes require, by their patterns in the router.
+/// Requirements of the declared routes, by their patterns in the router.
 #[derive(Default)]
 pub(crate) struct Permissions(HashMap<String, Vec<(Method, Needs)>>);
 

@@ -9,7 +9,7 @@ use super::Permission::{
     Admin, BusOperator, BusViewer, ClusterOperator, ClusterViewer, Credentials, Operator, Secrets, Viewer,
 };
 
-/// What a user needs to learn that a path or a method does not exist. Anything not listed requires an administrator.
+/// Permission to learn that a path or a method does not exist. Anything not listed requires an administrator.
 pub(crate) fn needs(method: &Method, path: &str) -> Needs {
     let below = path.strip_prefix("/v1/").unwrap_or_default();
     let (collection, rest) = below.split_at(below.find(['/', ':']).unwrap_or(below.len()));

@@ -84,7 +84,8 @@ pub(crate) fn opened_in_part(facts: &Facts<'_>) -> Option<String> {
 }
 
 /// Time until which all messages are copied, from the age of the oldest one that may not be.
-pub(crate) fn copied_until(now: Timestamp, lost_seconds: u64) -> Timestamp {
+#[must_use]
+pub fn copied_until(now: Timestamp, lost_seconds: u64) -> Timestamp {
     Timestamp(now.0.saturating_sub_unsigned(lost_seconds.saturating_mul(1_000)))
 }
 

@@ -28,7 +28,7 @@ pub(super) fn find<'a>(modules: impl IntoIterator<Item = &'a str>) -> Values {
     requests.filter(|request| request.contains(" /v1/")).collect()
 }
 
-/// Where a name gets its value.
+/// Source of a name's value.
 enum Binding<'a> {
     Constant(&'a [usize]),
     /// The name of a function, and the number of its parameter.

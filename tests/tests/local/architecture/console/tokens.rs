@@ -109,7 +109,7 @@ fn unescaped(text: &str, signs: &[&str]) -> usize {
     }
 }
 
-/// What follows a regular expression. A slash in square brackets does not end it.
+/// The text after a regular expression. A slash in square brackets does not end it.
 fn behind_expression(text: &str) -> &str {
     let (sign, rest) = text[unescaped(text, &["/", "["])..].split_at(1);
     if sign == "/" { rest } else { behind_expression(&rest[unescaped(rest, &["]"]) + 1..]) }
