@@ -30,8 +30,30 @@ pub(super) struct Log {
 /// message of any size.
 pub(super) type Take<T> = fn(&Record) -> Result<Option<T>, Unreadable>;
 
-/// Extracted data in the order of the log, and the next offset.
-pub(super) type Reading<T> = (Vec<T>, i64);
+/// Extracted data in the order of the log, and the offsets that are left: from the next one to the end of the queue.
+pub(super) type Reading<T> = (Vec<T>, Range<i64>);
+
+/// One pass over a log. It ends where the log ended at its first read, because a busy broker always has more.
+#[derive(Debug, Default)]
+pub(super) struct Pass {
+    end: Option<i64>,
+}
+
+/// A queue has lost its end, so it may no longer hold the records that were read.
+#[derive(Debug)]
+pub(super) struct Lost;
+
+impl Pass {
+    /// Advances a log after its records were processed. Returns true if the pass continues.
+    pub(super) fn advance(&mut self, log: &mut Log, left: Range<i64>) -> Result<bool, Lost> {
+        if left.start < log.next {
+            return Err(Lost);
+        }
+        let is_further = left.start > log.next;
+        log.next = left.start;
+        Ok(is_further && left.start < *self.end.get_or_insert(left.end))
+    }
+}
 
 impl Log {
     /// Starts at the first record stored at or after a time, in ms since 1970.
@@ -40,8 +62,8 @@ impl Log {
         Ok(Self { queue, next })
     }
 
-    /// Reads the next records that match a subscription, several thousand at most. The returned offset is unchanged at
-    /// the end of the queue, and smaller if the queue has lost its end. The caller has to store it in `next`.
+    /// Reads the next records that match a subscription, several thousand at most. The next offset is unchanged at the
+    /// end of the queue, and smaller if the queue has lost its end. [`Pass::advance`] stores it.
     pub(super) async fn read<T>(
         &self,
         client: &Client,
@@ -51,7 +73,7 @@ impl Log {
         let (records, next, end) = self.pull(client, subscription, self.next).await?;
         let mut taken = taken(records, take)?;
         if end.saturating_sub(next) <= STRETCH {
-            return Ok((taken, next));
+            return Ok((taken, next..end));
         }
         let starts = (0..).map(|stretch: i64| next.saturating_add(stretch.saturating_mul(STRETCH)));
         let starts: Vec<i64> = starts.take_while(|start| *start < end).take(CONCURRENCY).collect();
@@ -59,7 +81,7 @@ impl Log {
         let stretches = starts.iter().map(|start| self.stretch(client, subscription, take, *start..read_to(*start)));
         let stretches: Vec<Vec<T>> = futures::stream::iter(stretches).buffered(CONCURRENCY).try_collect().await?;
         taken.extend(stretches.into_iter().flatten());
-        Ok((taken, starts.last().map_or(next, |start| read_to(*start))))
+        Ok((taken, starts.last().map_or(next, |start| read_to(*start))..end))
     }
 
     /// Reads the next records with a single request.
@@ -68,8 +90,8 @@ impl Log {
         client: &Client,
         subscription: Option<&Subscription>,
     ) -> Result<Reading<Record>, RequestError> {
-        let (records, next, _) = self.pull(client, subscription, self.next).await?;
-        Ok((records, next))
+        let (records, next, end) = self.pull(client, subscription, self.next).await?;
+        Ok((records, next..end))
     }
 
     async fn stretch<T>(
@@ -155,7 +177,7 @@ mod tests {
         let client = Client::new(ClientSettings::new(vec![stub.address()])).unwrap();
         let log = Log { queue: Queue { topic: "orders".into(), broker: "stub".into(), id: 0 }, next: 3 };
         let even: Take<i64> = |record| Ok(Some(record.queue_offset).filter(|offset| offset % 2 == 0));
-        let (offsets, next) = log.read(&client, None, even).await.unwrap();
-        assert_eq!((offsets, next), ((4..700).step_by(2).collect(), 700));
+        let (offsets, left) = log.read(&client, None, even).await.unwrap();
+        assert_eq!((offsets, left), ((4..700).step_by(2).collect(), 700..700));
     }
 }

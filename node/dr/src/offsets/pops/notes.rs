@@ -22,10 +22,9 @@ use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, Error, Queue, Subscription};
 use futures::StreamExt as _;
 
-use super::log::together;
 use crate::offsets::groups::{Offsets, TopicQueue};
 use crate::offsets::pops::ledger::{Ledger, Popped};
-use crate::offsets::pops::log::Log;
+use crate::offsets::pops::log::{Log, Lost, Pass, together};
 use crate::offsets::pops::{CONCURRENCY, Committed};
 
 /// Age of the oldest notes that the first check reads, in ms.
@@ -103,8 +102,13 @@ struct RetryTopic {
 /// Reason why reading notes stopped.
 enum Stop {
     Failed(RequestError),
-    /// A queue has lost its end, so it may no longer hold the records that were read.
     Lost,
+}
+
+impl From<Lost> for Stop {
+    fn from(_: Lost) -> Self {
+        Self::Lost
+    }
 }
 
 impl<E: Into<RequestError>> From<E> for Stop {
@@ -229,9 +233,10 @@ impl Notes {
             self.timer = Some((Log::since(client, queue, since).await?, since));
         }
         let notes = Subscription::Tags(NOTES.to_owned());
+        let mut pass = Pass::default();
         while let Some((log, _)) = &mut self.timer {
-            let (noted, next) = log.read(client, Some(&notes), Noted::of).await?;
-            let is_further = go_on(log, next)?;
+            let (noted, left) = log.read(client, Some(&notes), Noted::of).await?;
+            let is_further = pass.advance(log, left)?;
             for Noted { note, log, log_queue, .. } in noted {
                 self.ledger.note(note);
                 self.due.entry(log_queue).or_insert(log);
@@ -269,15 +274,15 @@ impl Notes {
             self.revive.insert(*id, log);
         }
         let check_points = Subscription::Tags(CHECK_POINTS.to_owned());
-        let mut behind: BTreeSet<u32> = self.revive.keys().copied().collect();
+        let mut behind = passes(self.revive.keys());
         while !behind.is_empty() {
-            let logs = self.revive.iter().filter(|(queue, _)| behind.contains(queue));
+            let logs = self.revive.iter().filter(|(queue, _)| behind.contains_key(queue));
             let readings = together(client, logs, Some(&check_points), noted_at).await;
             // Read again, because notes move from there to this log: each check point read here is known by now, or
             // acknowledged.
             self.read_notes(client, broker).await?;
             for (queue, reading) in readings {
-                let (noted, next) = reading?;
+                let (noted, left) = reading?;
                 for (offset, Noted { note, is_timed, .. }) in noted {
                     let PopNote::CheckPoint { pop, invisible_ms, .. } = &note else { continue };
                     let (pop, invisible_ms) = (pop.clone(), *invisible_ms);
@@ -286,7 +291,8 @@ impl Notes {
                     }
                     self.ledger.is_due((queue, offset), pop, invisible_ms);
                 }
-                if !self.revive.get_mut(&queue).map_or(Ok(false), |log| go_on(log, next))? {
+                let reader = behind.get_mut(&queue).zip(self.revive.get_mut(&queue));
+                if !reader.map_or(Ok(false), |(pass, log)| pass.advance(log, left))? {
                     behind.remove(&queue);
                 }
             }
@@ -309,7 +315,7 @@ impl Notes {
             let new = || Retries { log: Log { queue, next }, popped: BTreeMap::new() };
             self.retries.entry(place.clone()).or_insert_with(new);
         }
-        let mut behind: BTreeSet<GroupTopic> = self.retries.keys().cloned().collect();
+        let mut behind = passes(self.retries.keys());
         let mut unlisted = BTreeSet::new();
         loop {
             for RetryTopic { place, committed, copies, .. } in &topics {
@@ -323,7 +329,7 @@ impl Notes {
             if behind.is_empty() {
                 break;
             }
-            let logs = self.retries.iter().filter(|(place, _)| behind.contains(place));
+            let logs = self.retries.iter().filter(|(place, _)| behind.contains_key(place));
             let logs = logs.map(|(place, retries)| (place, &retries.log));
             for (place, reading) in together(client, logs, None, first_popped).await {
                 if reading.as_ref().is_err_and(|failure| failure.code == ErrorCode::TopicMissing) {
@@ -337,10 +343,10 @@ impl Notes {
                     }
                     continue;
                 }
-                let (times, next) = reading?;
+                let (times, left) = reading?;
                 let Some(Retries { log, popped }) = self.retries.get_mut(&place) else { continue };
                 popped.extend(times);
-                if !go_on(log, next)? {
+                if !behind.get_mut(&place).map_or(Ok(false), |pass| pass.advance(log, left))? {
                     behind.remove(&place);
                 }
             }
@@ -454,9 +460,9 @@ fn first_popped(record: &Record) -> Result<Option<(i64, i64)>, Unreadable> {
 async fn popped_at(client: &Client, timer: &Queue, place: &GroupTopic, at: i64) -> Result<Vec<Popped>, Stop> {
     let check_points = Subscription::Tags(CHECK_POINTS.to_owned());
     let mut log = Log::since(client, timer.clone(), at).await?;
-    let mut found = Vec::new();
+    let (mut found, mut pass) = (Vec::new(), Pass::default());
     loop {
-        let (records, next) = log.read_once(client, Some(&check_points)).await?;
+        let (records, left) = log.read_once(client, Some(&check_points)).await?;
         for record in &records {
             let Some(Noted { note: PopNote::CheckPoint { pop, invisible_ms, offsets }, .. }) = Noted::of(record)?
             else {
@@ -467,20 +473,15 @@ async fn popped_at(client: &Client, timer: &Queue, place: &GroupTopic, at: i64) 
             }
         }
         let is_later = records.last().is_some_and(|record| record.store_timestamp > at.saturating_add(NOTING));
-        if is_later || !go_on(&mut log, next)? {
+        if is_later || !pass.advance(&mut log, left)? {
             return Ok(found);
         }
     }
 }
 
-/// Advances a log after its records were processed. Returns true if there may be more.
-fn go_on(log: &mut Log, next: i64) -> Result<bool, Stop> {
-    if next < log.next {
-        return Err(Stop::Lost);
-    }
-    let is_further = next > log.next;
-    log.next = next;
-    Ok(is_further)
+/// Begins a pass for each log.
+fn passes<'a, K: Clone + Ord + 'a>(logs: impl Iterator<Item = &'a K>) -> BTreeMap<K, Pass> {
+    logs.map(|log| (log.clone(), Pass::default())).collect()
 }
 
 fn too_many() -> Stop {

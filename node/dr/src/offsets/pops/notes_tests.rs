@@ -1,5 +1,6 @@
 use causeway_rocketmq::ClientSettings;
-use causeway_rocketmq::stub::{Stub, StubOptions};
+use causeway_rocketmq::stub::{Fault, Stub, StubOptions};
+use causeway_rocketmq::wire::code::request::PULL_MESSAGE;
 
 use crate::offsets::pops::notes::*;
 
@@ -140,6 +141,36 @@ async fn any_number_of_acknowledged_pops_is_read() {
     }
     place.commit(REVIVE_GROUP, LOG, 3, 0);
     assert_eq!(place.acknowledged().await, Some(10));
+}
+
+#[tokio::test]
+async fn a_check_ends_although_the_broker_has_new_records_for_every_pull() {
+    for (topic, queue) in [(TIMER_TOPIC, 0), (LOG, 3), (RETRIES, 0)] {
+        let mut broker = FakeBroker::new().await;
+        broker.note((TIMER_TOPIC, 0), "ck", 17, POPPED);
+        broker.commit("g", RETRIES, 0, 0);
+        broker.retry(17);
+        assert_eq!(broker.acknowledged().await, Some(4));
+        broker.note((TIMER_TOPIC, 0), "ack", 17, r#""so":4,"ao":4"#);
+        let FakeBroker { stub, client, notes, committed } = &mut broker;
+        (0..100).for_each(|_| stub.fault(PULL_MESSAGE, Fault::Delay(Duration::from_millis(10))));
+        let before = stub.requests(PULL_MESSAGE);
+        let write = async {
+            loop {
+                stub.store().append(topic, queue, b"x", b"").unwrap();
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = write => {}
+            () = notes.follow(client, "stub", committed) => {}
+        }
+        let pulls = stub.requests(PULL_MESSAGE) - before;
+        assert!(pulls <= 10, "{pulls} pulls while {topic} grows");
+        let acknowledged = notes.acknowledged("g").unwrap().iter().find(|(place, _)| place.topic == "orders");
+        assert_eq!((notes.gap("g"), acknowledged.map(|(_, offset)| *offset)), (None, Some(5)));
+    }
 }
 
 #[tokio::test]
