@@ -87,6 +87,9 @@ pub struct PartitionGauge {
     seen_empty_at: AtomicI64,
     /// Same as concluded from a pull that an answering broker holds.
     quiet_at: AtomicI64,
+    /// Time of the last response to a pull that waited at the end, and the milliseconds by which it was late.
+    delivered_at: AtomicI64,
+    delivery_delay: AtomicI64,
     /// The master answered last, and nothing has contradicted it since.
     trusts_poll: AtomicBool,
     checkpoint_at: AtomicI64,
@@ -134,6 +137,8 @@ impl PartitionGauge {
             caught_up_at: AtomicI64::new(UNKNOWN),
             seen_empty_at: AtomicI64::new(UNKNOWN),
             quiet_at: AtomicI64::new(UNKNOWN),
+            delivered_at: AtomicI64::new(UNKNOWN),
+            delivery_delay: AtomicI64::new(0),
             trusts_poll: AtomicBool::new(false),
             checkpoint_at: AtomicI64::new(UNKNOWN),
             read_path: AtomicU64::new(PATH_UNKNOWN),

@@ -350,7 +350,7 @@ impl<S: Source, K: Sink> Pipeline<S, K> {
         self.reader.held_back = waits;
         let at_end = self.reader.is_at_end(&self.batcher);
         if at_end && !self.reader.reads_slave() {
-            self.checkpoint.at_end();
+            self.checkpoint.at_end(self.reader.bounds_at());
         }
         self.condition.flowing(self.reader.backlog(self.checkpoint.reached_next()), waits);
     }

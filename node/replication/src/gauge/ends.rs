@@ -50,10 +50,22 @@ impl PartitionGauge {
             && age.is_some_and(|age| Duration::from_millis(age) <= within)
     }
 
-    /// Records that the broker answered a request of `asked_at`, while it held the pull at `end`.
-    pub fn confirm_quiet(&self, end: i64, asked_at: Timestamp) {
+    /// Records that a pull which waited at the end returned a message `now`. It could have done so at `due`.
+    pub fn set_delivered(&self, due: Timestamp, now: Timestamp) {
+        self.delivery_delay.store(now.0.saturating_sub(due.0).max(0), Ordering::Relaxed);
+        self.delivered_at.store(now.0, Ordering::Relaxed);
+    }
+
+    /// Milliseconds by which the last such message was late. None if it came before `since`.
+    #[must_use]
+    pub fn delivery_delay(&self, since: Timestamp) -> Option<i64> {
+        known(&self.delivered_at).filter(|at| *at >= since.0).map(|_| self.delivery_delay.load(Ordering::Relaxed))
+    }
+
+    /// Records that the broker lives, and had no message for the pull at `end` as of this time.
+    pub fn confirm_quiet(&self, end: i64, as_of: Timestamp) {
         if self.waits_at() == Some(end) {
-            self.quiet_at.store(asked_at.0, Ordering::Relaxed);
+            self.quiet_at.store(as_of.0, Ordering::Relaxed);
             self.answers.held();
         }
     }

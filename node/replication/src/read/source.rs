@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use causeway_core::delivery::BatchWindow;
+use causeway_core::ids::Timestamp;
 use causeway_rocketmq::wire::record::Record;
 use tokio::time::timeout;
 
@@ -66,9 +67,13 @@ pub(crate) struct Reader<S> {
     /// Position of the next fetch.
     place: ReadPosition,
     fetching: Option<Fetching>,
+    /// Start of the last fetch.
+    asked_at: Timestamp,
     /// Reason why reading ended; returned once nothing is staged.
     ended: Option<PartitionExit>,
     bounds: Option<Bounds>,
+    /// Time at which the source had nothing behind `bounds`.
+    bounds_at: Timestamp,
     /// Batch window of the stream.
     window: Option<BatchWindow>,
     /// Number of staged sends whose batch window has ended.
@@ -94,8 +99,10 @@ impl<S: Source> Reader<S> {
             charge,
             place,
             fetching: None,
+            asked_at: Timestamp::default(),
             ended: None,
             bounds: None,
+            bounds_at: Timestamp::default(),
             window,
             due: 0,
             slow_sends: 0,
@@ -191,6 +198,11 @@ impl<S: Source> Reader<S> {
         staged.is_empty() && self.backlog(self.place.next) == 0
     }
 
+    /// Time for which [`Self::is_at_end`] holds. The source may have stored more since, while a send was in flight.
+    pub(crate) fn bounds_at(&self) -> Timestamp {
+        self.bounds_at
+    }
+
     /// Returns true if a slave answered last. The end of its queue does not prove that its master has no more messages.
     pub(crate) fn reads_slave(&self) -> bool {
         self.place.answered.is_some_and(|(from_slave, _)| from_slave)
@@ -213,6 +225,7 @@ impl<S: Source> Reader<S> {
         // Needed on every call: a pending fetch may not have been polled for a while.
         self.gauge.source_asked(self.reading.settings.poll_wait);
         let ask = || -> Fetching {
+            self.asked_at = clock::now();
             let at_most =
                 if self.charge.is_exhausted() { self.place.at_most.min(ONE_PULL) } else { self.place.at_most };
             Box::pin(fetch(Arc::clone(&self.reading), ReadPosition { at_most, ..self.place }))
@@ -233,6 +246,10 @@ impl<S: Source> Reader<S> {
         let was_at_end = idle && self.bounds.is_some() && self.is_at_end(staged);
         self.place = fetched.place;
         self.bounds = Some(fetched.bounds);
+        // An overloaded source answers late, so only this earliest time of its response is certain.
+        let (now, asked_at, gauge) = (clock::now(), self.asked_at, &self.gauge);
+        let due = |record: &Record| gauge.stored_at(record.store_timestamp).max(asked_at).min(now);
+        self.bounds_at = fetched.records.last().map_or(now, due);
         let from_slave = self.reads_slave();
         self.reading.condition.answered(from_slave);
         if from_slave {
@@ -247,12 +264,15 @@ impl<S: Source> Reader<S> {
         match fetched.records.first() {
             None if idle => {
                 if !from_slave {
-                    self.gauge.set_caught_up(clock::now());
+                    self.gauge.set_caught_up(now);
                 }
                 self.reading.condition.flowing(0, false);
             }
-            // Before this message was stored, everything was copied.
-            Some(first) if was_at_end => self.gauge.set_caught_up(self.gauge.stored_at(first.store_timestamp)),
+            Some(first) if was_at_end => {
+                // Before this message was stored, everything was copied.
+                self.gauge.set_caught_up(self.gauge.stored_at(first.store_timestamp));
+                self.gauge.set_delivered(due(first), now);
+            }
             _ => {}
         }
         let bytes = Record::total_len(&fetched.records);
@@ -295,7 +315,7 @@ impl<S> Drop for Reader<S> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, InstanceIdentity, StreamId, Timestamp};
+    use causeway_core::ids::{ClusterId, Epoch, Generation, Incarnation, InstanceIdentity, StreamId};
     use causeway_core::provenance::{ProvenanceWriter, StreamKey};
     use causeway_core::stream::BornTimestamp;
     use tokio::time::Instant;
@@ -421,6 +441,25 @@ mod tests {
         assert!(matches!(refused, Err(PartitionExit::SourceUnavailable { .. })), "{refused:?}");
         drop(reader);
         assert_eq!(gauge.figures().lag_messages(), Some(6));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_response_shows_the_end_of_the_queue_as_of_its_request() {
+        const LATE: u32 = 30;
+        let queue = queue(1);
+        let (mut reader, mut staged) = (reader(&queue, 1024 * 1024), batcher());
+        let ready = reader.next(&mut staged).await.unwrap();
+        reader.release(ready.source_bytes);
+        assert!(timeout(Duration::from_millis(1), reader.next(&mut staged)).await.is_err(), "the pull waits");
+        let asked_by = clock::now();
+        assert_eq!(reader.gauge.delivery_delay(Timestamp(0)), None, "a backlog is not late");
+        // The wall clock does not pause. The store time of this message is in the past.
+        std::thread::sleep(Duration::from_millis(LATE.into()));
+        queue.append_all([message(1)]);
+        reader.next(&mut staged).await.unwrap();
+        assert!(reader.is_at_end(&staged) && reader.bounds_at() <= asked_by);
+        let delay = reader.gauge.delivery_delay(asked_by).unwrap();
+        assert!((i64::from(LATE)..60_000).contains(&delay), "{delay}");
     }
 
     #[tokio::test(start_paused = true)]

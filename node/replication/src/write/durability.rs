@@ -18,10 +18,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use causeway_core::checkpoint::{Checkpoint, LastCopy};
-use causeway_core::ids::RuleVersion;
+use causeway_core::ids::{RuleVersion, Timestamp};
 use causeway_core::stream::Durability;
 
-use crate::clock;
 use crate::gauge::PartitionGauge;
 use crate::progress::ProgressCell;
 use crate::recover::recovery::{Cause, Resumed};
@@ -117,10 +116,10 @@ impl CheckpointTracker {
         }
     }
 
-    /// Notes the end of the source queue: everything is copied, and durable unless the checkpoint waits.
-    pub(crate) fn at_end(&self) {
+    /// Notes that everything that the source had at this time is copied, and durable unless the checkpoint waits.
+    pub(crate) fn at_end(&self, as_of: Timestamp) {
         if !self.waits {
-            self.gauge.set_caught_up(clock::now());
+            self.gauge.set_caught_up(as_of);
         }
     }
 

@@ -2,12 +2,15 @@
 //!
 //! A broker holds a pull until it has a message, but so does a dead one. Each second it is therefore asked for the ends
 //! of some idle queues, in turns. If they end where their pulls wait, all pulls that it holds count as empty answers.
+//!
+//! An overloaded broker answers pulls late, and a few samples can miss that. So these answers are dated back by the
+//! longest delay with which it has recently delivered a message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use causeway_core::ids::StreamId;
+use causeway_core::ids::{StreamId, Timestamp};
 use causeway_core::network::InstanceRoute;
 use causeway_core::state::State;
 use causeway_replication::clock;
@@ -32,6 +35,9 @@ const BACK_OFF: Duration = Duration::from_secs(10);
 /// Number of queues of a broker that are asked for in one round.
 const SAMPLES: usize = 2;
 
+/// Time for which a late delivery counts, in ms.
+const DELAY_WINDOW: i64 = 5_000;
+
 /// A source queue with a pull waiting at its end.
 #[derive(Clone)]
 struct Idle {
@@ -54,12 +60,12 @@ pub(super) async fn keep(view: &watch::Receiver<Arc<State>>, instances: &Arc<Cli
                 turn = turn.wrapping_add(SAMPLES);
                 let latest = Arc::clone(&view.borrow());
                 follow(&mut sources, &changes.take(&latest, board).conditions, &latest, board);
-                for (broker, queues) in &sources {
-                    let mut queues = idle(queues);
+                for (broker, all) in &sources {
+                    let mut queues = idle(all);
                     if !queues.is_empty() && busy.insert(broker.clone()) {
                         let first = turn.checked_rem(queues.len()).unwrap_or(0);
                         queues.rotate_left(first);
-                        rounds.push(ask(instances, broker.clone(), queues));
+                        rounds.push(ask(instances, broker.clone(), queues, delivered_until(all, clock::now())));
                     }
                 }
             }
@@ -97,11 +103,18 @@ fn idle(sources: &BTreeMap<StreamId, Vec<Idle>>) -> Vec<Idle> {
     silent.filter_map(|source| Some(Idle { end: source.gauge.waits_at()?, ..source.clone() })).collect()
 }
 
-async fn ask(instances: &Arc<ClientPool>, broker: Broker, queues: Vec<Idle>) -> Broker {
+/// Time up to which the broker has delivered the messages that it stored, judging by its recent delays.
+fn delivered_until(sources: &BTreeMap<StreamId, Vec<Idle>>, now: Timestamp) -> Timestamp {
+    let since = Timestamp(now.0.saturating_sub(DELAY_WINDOW));
+    let delay = sources.values().flatten().filter_map(|source| source.gauge.delivery_delay(since)).max();
+    Timestamp(now.0.saturating_sub(delay.unwrap_or(0)))
+}
+
+async fn ask(instances: &Arc<ClientPool>, broker: Broker, queues: Vec<Idle>, as_of: Timestamp) -> Broker {
     let (instance, network, name) = &broker;
     let route = InstanceRoute { instance, network: network.as_ref() };
     // The partitions report a source that fails.
-    let asking = async { confirm(&instances.connect(route, Purpose::Lookup).await.ok()?, name, &queues).await };
+    let asking = async { confirm(&instances.connect(route, Purpose::Lookup).await.ok()?, name, &queues, as_of).await };
     if timeout(TIMEOUT, asking).await.ok().flatten().is_none() {
         sleep(BACK_OFF).await;
     }
@@ -109,8 +122,7 @@ async fn ask(instances: &Arc<ClientPool>, broker: Broker, queues: Vec<Idle>) -> 
 }
 
 /// Confirms all queues if the first ones end as expected. None if the broker does not tell.
-async fn confirm(client: &Client, broker: &str, queues: &[Idle]) -> Option<()> {
-    let asked_at = clock::now();
+async fn confirm(client: &Client, broker: &str, queues: &[Idle], as_of: Timestamp) -> Option<()> {
     let samples = queues.iter().take(SAMPLES).map(|idle| async move {
         let queue = Queue { topic: Arc::clone(&idle.topic), broker: broker.into(), id: idle.queue };
         let found = client.maximum_offset(&queue).await.ok()?;
@@ -121,14 +133,14 @@ async fn confirm(client: &Client, broker: &str, queues: &[Idle]) -> Option<()> {
     });
     let agree: Vec<bool> = join_all(samples).await.into_iter().collect::<Option<_>>()?;
     if !agree.contains(&false) {
-        queues.iter().for_each(|idle| idle.gauge.confirm_quiet(idle.end, asked_at));
+        queues.iter().for_each(|idle| idle.gauge.confirm_quiet(idle.end, as_of));
     }
     Some(())
 }
 
 #[cfg(test)]
 mod tests {
-    use causeway_core::ids::{Epoch, Timestamp};
+    use causeway_core::ids::Epoch;
     use causeway_rocketmq::ClientSettings;
     use causeway_rocketmq::stub::{Stub, StubOptions};
     use causeway_rocketmq::wire::code::request::GET_MAX_OFFSET;
@@ -143,6 +155,17 @@ mod tests {
         Idle { topic: "orders".into(), queue, end: 0, gauge }
     }
 
+    #[test]
+    fn a_late_delivery_in_one_queue_dates_back_all_queues_of_its_broker_for_a_while() {
+        let (late, prompt) = (waiting(0), waiting(1));
+        let sources = BTreeMap::from([(StreamId(1), vec![late.clone(), prompt.clone(), waiting(2)])]);
+        let behind = |now| now - delivered_until(&sources, Timestamp(now)).0;
+        assert_eq!(behind(10_000), 0);
+        late.gauge.set_delivered(Timestamp(6_000), Timestamp(10_000));
+        prompt.gauge.set_delivered(Timestamp(11_990), Timestamp(12_000));
+        assert_eq!([12_000, 15_000, 15_001, 17_001].map(behind), [4_000, 4_000, 10, 0]);
+    }
+
     #[tokio::test]
     async fn two_answers_confirm_a_thousand_queues_and_a_wrong_or_missing_one_none() {
         let stub = Stub::start(StubOptions::default()).await.unwrap();
@@ -151,8 +174,8 @@ mod tests {
         let broker = client.brokers().await.unwrap().remove(0).name;
         let confirmed = async || {
             let queues: Vec<Idle> = (0..1_000).map(waiting).collect();
-            confirm(&client, &broker, &queues).await;
-            queues.iter().filter(|idle| idle.gauge.figures().caught_up_at.is_some()).count()
+            confirm(&client, &broker, &queues, Timestamp(7)).await;
+            queues.iter().filter(|idle| idle.gauge.figures().caught_up_at == Some(Timestamp(7))).count()
         };
         assert_eq!((confirmed().await, stub.requests(GET_MAX_OFFSET)), (1_000, 2));
         stub.fault(GET_MAX_OFFSET, causeway_rocketmq::stub::Fault::Silence);
