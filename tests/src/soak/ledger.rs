@@ -31,7 +31,7 @@ const RECALLED: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// Use the client of 4.9.7 in place of 5.5.0.
+    /// Use the client of 4.9.7 in place of 5.5.1.
     pub is_old: bool,
     /// Time for which transactions stay open.
     pub open_seconds: u32,

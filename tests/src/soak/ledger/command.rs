@@ -14,7 +14,7 @@ use crate::soak::links::fixture::{Progress, now};
 
 #[derive(Debug, Clone, Args)]
 pub(in crate::soak) struct Options {
-    /// Use the client of 4.9.7 in place of 5.5.0
+    /// Use the client of 4.9.7 in place of 5.5.1
     #[arg(long)]
     old_client: bool,
     /// The --route-seconds of both switchovers

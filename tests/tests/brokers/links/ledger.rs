@@ -39,7 +39,7 @@ fn expect_named(node: &Node) {
         let facts = own.map(|client| {
             ["instance", "address", "language", "version", "kind"].map(|field| client[field].as_str().unwrap())
         });
-        assert_eq!(Vec::from_iter(facts), vec![["source", "127.0.0.1", "JAVA", "5.5.0", kind]; count], "{group}");
+        assert_eq!(Vec::from_iter(facts), vec![["source", "127.0.0.1", "JAVA", "5.5.1", kind]; count], "{group}");
         assert_eq!(warning.contains(&format!("{group}@127.0.0.1")), is_named, "{group}");
         assert!(printed.contains(group), "{group}");
     }
