@@ -15,13 +15,15 @@ use crate::brokers::{Cluster, ClusterSettings, MASTERS, Version};
 use crate::java;
 use crate::members::succeeded;
 use crate::process::Process;
-use crate::scenario::node::{Node, NodeSettings};
+use crate::scenario::node::{Node, NodeSettings, instance};
 
 /// Timeout without any progress.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Time without output after which consumers have consumed everything.
 const SILENCE: Duration = Duration::from_secs(8);
+
+const REGION: &str = "local";
 
 /// Receives the progress of a scenario.
 pub type Progress<'a> = &'a dyn Fn(&str);
@@ -171,12 +173,16 @@ impl LinkFixture {
         Self { condition, ..Self::without_link(source, target, size) }
     }
 
-    /// Starts a node that knows two running clusters.
+    /// Starts a node that knows two running clusters. All are in one region: without a node in the region of an
+    /// instance, its offsets are read less often than the limits of these scenarios assume.
     pub fn without_link(source: Cluster, target: Cluster, size: Size) -> Self {
         let folder = tempfile::Builder::new().prefix("causeway-link-soak-").tempdir().unwrap();
-        let node = Node::start(&folder.path().join("node"), &NodeSettings::default());
-        node.register("source", &source.access());
-        node.register("target", &target.access());
+        let node = Node::start(&folder.path().join("node"), &NodeSettings::default().text("node.region", REGION));
+        for (name, cluster) in [("source", &source), ("target", &target)] {
+            let mut request = instance(name, &cluster.access());
+            request["region"] = REGION.into();
+            node.post("/v1/instances", &request);
+        }
         Self { node, source, target, size, condition: Condition::Plain, folder }
     }
 
