@@ -1,7 +1,7 @@
 //! The source is killed under load. Producers and consumers continue at the target, and messages that only the source
 //! had are reported when it is back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,9 @@ use serde_json::Value;
 
 use super::condition::Condition;
 use super::copies::{pauses, percentile, vanished};
-use super::fixture::{LinkFixture, Progress, Site, Size, now};
-use super::journal::{Message, consumed, number, sent};
+use super::fixture::{LinkFixture, Progress, Site, Size, name, now};
+use super::journal::{Commit, Message, consumed, number, sent};
+use super::offsets::Offsets;
 use super::page::{Part, seconds};
 use super::progress::{Again, again, missed};
 use crate::brokers::Version;
@@ -46,6 +47,9 @@ pub fn run(condition: Condition, versions: (Version, Version), size: Size, progr
     part.figure("processor of the node before the kill", format!("{:.0} % of one core", cost.processor * 100.0));
     part.figure("resident memory of the node before the kill", format!("{} MiB", cost.resident >> 20));
 
+    let stored = Offsets::new(&fixture.source, size.queues).all();
+    let stored_at = now();
+    sleep(Duration::from_millis(age.unsigned_abs()));
     // With shared queues, the offsets of a group at the target follow the queue that is furthest behind.
     let predicted = if condition == Condition::Shared { predicted(&fixture) } else { 0 };
     progress("killing the source");
@@ -70,7 +74,12 @@ pub fn run(condition: Condition, versions: (Version, Version), size: Size, progr
 
     progress("reading the target");
     let at_target = fixture.held(Site::Target);
-    let (earlier, later) = (consumed(&before.journal), consumed(&after.journal));
+    let (mut earlier, later) = (consumed(&before.journal), consumed(&after.journal));
+    // Messages that are popped count when they are acknowledged, which the offsets of a broker do not show.
+    if condition != Condition::Popped {
+        let lowered = lower_to_stored(&mut earlier.commits, &stored, stored_at);
+        part.figure("commits that the source had not stored", grouped(i64::try_from(lowered).unwrap()));
+    }
     part.figure("messages at the target", grouped(i64::try_from(at_target.len()).unwrap()));
     part.figure("deliveries at both", grouped(i64::try_from(earlier.given.len() + later.given.len()).unwrap()));
     part.promise(
@@ -129,6 +138,21 @@ fn predicted(fixture: &LinkFixture) -> usize {
 /// Messages of the source that the link's filter leaves out.
 fn unselected(at_source: &[Message], condition: Condition) -> Vec<Message> {
     at_source.iter().filter(|message| !condition.selects(message)).copied().collect()
+}
+
+/// Lowers the commits until a time to the offsets that the source had then, and returns their number. A consumer does
+/// not wait for its commit, and a pull that it sent just before can set the offset back.
+fn lower_to_stored(commits: &mut [Commit], stored: &HashMap<(String, u32), i64>, until: i64) -> usize {
+    let mut lowered = 0;
+    for commit in commits.iter_mut().filter(|commit| commit.at <= until) {
+        let [topic, queue] = [commit.queue.topic, commit.queue.queue].map(|number| u32::try_from(number).unwrap());
+        let stored = stored.get(&(format!("{}@group-{}", name(topic), commit.group), queue));
+        if let Some(stored) = stored.filter(|stored| **stored < commit.offset) {
+            commit.offset = *stored;
+            lowered += 1;
+        }
+    }
+    lowered
 }
 
 /// Messages that were committed more than `age` before the kill may be delivered again only as often as predicted.
@@ -212,6 +236,15 @@ mod tests {
         assert_eq!(judge(&[again(None), again(Some(7_999))]).len(), 1);
         let predicted = |count| broken(|part| judge_repeated(part, &[again(Some(1)); 2], 10_000, (2_000, count)));
         assert_eq!([1, 2].map(|count| predicted(count).len()), [1, 0]);
+    }
+
+    #[test]
+    fn only_earlier_commits_are_lowered_to_the_offsets_of_the_source() {
+        let commit = |group, offset, at| Commit { group, queue: Queue { topic: 7, queue: 5 }, offset, at };
+        let mut commits = [commit(0, 3, 100), commit(0, 5, 200), commit(0, 6, 201), commit(1, 5, 200)];
+        let stored = HashMap::from([(("orders-7@group-0".to_owned(), 5), 4)]);
+        assert_eq!(lower_to_stored(&mut commits, &stored, 200), 1);
+        assert_eq!(commits.map(|commit| commit.offset), [3, 4, 6, 5]);
     }
 
     #[test]
