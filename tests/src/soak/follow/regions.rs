@@ -12,6 +12,7 @@ use crate::brokers::{Cluster, ClusterSettings, MASTERS, Proxy, Version};
 use crate::java::{self, Numbered};
 use crate::members::succeeded;
 use crate::scenario::node::{NewStream, Node, NodeSettings};
+use crate::scenario::view::Partition;
 use crate::soak::links::fixture::{Site, now};
 
 /// Queues of a topic on each master.
@@ -65,7 +66,7 @@ impl Regions {
         Self::with_topics(node, &settings, &kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>(), TARGET_OFFSET)
     }
 
-    /// Each queue of the target begins with `offset` other messages.
+    /// Each queue of the target begins with at least `offset` other messages.
     pub fn with_topics(node: &Node, settings: &ClusterSettings, topics: &[String], offset: i64) -> Self {
         let [source, target] = ["source", "target"].map(|name| {
             let cluster = Cluster::start(ClusterSettings { name: name.to_owned(), ..settings.clone() });
@@ -75,6 +76,7 @@ impl Regions {
         });
         // The first messages of the target have passed the topic of the source, so the link does not copy them back.
         let filler = Numbered::new(offset.unsigned_abs() * u64::from(QUEUES * MASTERS));
+        let queues = usize::try_from(QUEUES * MASTERS).unwrap();
         let fill = |name: &String| {
             java::produce_numbered(&source.access(), name, &filler);
             node.create_stream(&NewStream {
@@ -83,7 +85,11 @@ impl Regions {
                 target: ("target", name),
                 exact_born_timestamps: false,
             });
-            node.wait_through(name, offset);
+            // A producer repeats a batch that has timed out, so a queue can have more.
+            let is_filled = |partition: &Partition| partition.checkpoint.is_some_and(|at| at.source_next >= offset);
+            node.wait_stream(name, "filled", |_| {
+                node.partitions(name).iter().filter(|partition| is_filled(partition)).count() == queues
+            });
             succeeded(&node.command(&["stream", "delete", name]));
             source.admin().delete_topic(name);
             source.admin().create_topic(name, QUEUES);
