@@ -25,6 +25,15 @@ const SILENCE: Duration = Duration::from_secs(8);
 
 const REGION: &str = "local";
 
+/// Regions of the two instances.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Placement {
+    /// That of the node. It reads offsets twice a second, which the limits on repeats assume.
+    WithNode,
+    /// One each, and the node in a third. Only then can a link be ready for a failover.
+    Apart,
+}
+
 /// Receives the progress of a scenario.
 pub type Progress<'a> = &'a dyn Fn(&str);
 
@@ -135,7 +144,7 @@ impl LinkFixture {
         options: &[&str],
         progress: Progress<'_>,
     ) -> Self {
-        let fixture = Self::unlinked(condition, versions, size, progress);
+        let fixture = Self::unlinked(condition, versions, (size, Placement::WithNode), progress);
         let began = Instant::now();
         let create = ["link", "create", "dr", "--from", "source", "--to", "target"];
         fixture.run(&[&create, options, condition.options()].concat());
@@ -152,7 +161,7 @@ impl LinkFixture {
     pub fn unlinked(
         condition: Condition,
         (source, target): (Version, Version),
-        size: Size,
+        (size, placement): (Size, Placement),
         progress: Progress<'_>,
     ) -> Self {
         progress(&format!("starting Apache RocketMQ {source} and {target}"));
@@ -170,17 +179,18 @@ impl LinkFixture {
                 target.admin().create_topic(&name(topic), condition.target_queues(size.queues));
             }
         }
-        Self { condition, ..Self::without_link(source, target, size) }
+        Self { condition, ..Self::without_link(source, target, size, placement) }
     }
 
-    /// Starts a node that knows two running clusters. All are in one region: without a node in the region of an
-    /// instance, its offsets are read less often than the limits of these scenarios assume.
-    pub fn without_link(source: Cluster, target: Cluster, size: Size) -> Self {
+    /// Starts a node that knows two running clusters.
+    pub fn without_link(source: Cluster, target: Cluster, size: Size, placement: Placement) -> Self {
         let folder = tempfile::Builder::new().prefix("causeway-link-soak-").tempdir().unwrap();
         let node = Node::start(&folder.path().join("node"), &NodeSettings::default().text("node.region", REGION));
         for (name, cluster) in [("source", &source), ("target", &target)] {
             let mut request = instance(name, &cluster.access());
-            request["region"] = REGION.into();
+            if placement == Placement::WithNode {
+                request["region"] = REGION.into();
+            }
             node.post("/v1/instances", &request);
         }
         Self { node, source, target, size, condition: Condition::Plain, folder }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::condition::Condition;
 use super::copies::{pauses, percentile, vanished};
-use super::fixture::{LinkFixture, Progress, Site, Size, name, now};
+use super::fixture::{LinkFixture, Placement, Progress, Site, Size, name, now};
 use super::journal::sent;
 use super::page::{Part, seconds};
 use crate::brokers::{MASTERS, Version};
@@ -20,7 +20,7 @@ const STAGE: usize = 5;
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub fn run(versions: (Version, Version), (size, links): (Size, u32), progress: Progress<'_>) -> Part {
-    let mut fixture = LinkFixture::unlinked(Condition::Plain, versions, size, progress);
+    let mut fixture = LinkFixture::unlinked(Condition::Plain, versions, (size, Placement::Apart), progress);
     let mut part = Part::new(
         format!("A site of {links} links"),
         format!(

@@ -10,7 +10,7 @@ use super::account::Account;
 use crate::brokers::admin::TopicSettings;
 use crate::brokers::{Broker, Cluster, ClusterSettings, Shape, Version};
 use crate::scenario::markdown::grouped;
-use crate::soak::links::fixture::{Client, LinkFixture, Progress, Site, Size, name, now};
+use crate::soak::links::fixture::{Client, LinkFixture, Placement, Progress, Site, Size, name, now};
 use crate::soak::links::journal::{Consumption, Sent, consumed, sent};
 use crate::soak::links::page::{Part, seconds};
 use crate::soak::links::progress::{again, missed};
@@ -157,7 +157,7 @@ impl<'a> Course<'a> {
         [&source, &target].into_iter().for_each(|cluster| cluster.admin().create_topic(BALLAST, 1));
         Self {
             end,
-            fixture: LinkFixture::without_link(source, target, size),
+            fixture: LinkFixture::without_link(source, target, size, Placement::Apart),
             shape: settings.shape.expect("the clusters have a shape"),
             part: Part::new(title.to_owned(), String::new()),
             progress,
