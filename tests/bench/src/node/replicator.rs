@@ -2,6 +2,7 @@
 //!
 //! `CAUSEWAY_CONNECT_REPOSITORY` names another place to clone it from.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -90,6 +91,8 @@ fn build() -> PathBuf {
         let repository = std::env::var("CAUSEWAY_CONNECT_REPOSITORY").unwrap_or_else(|_| REPOSITORY.to_owned());
         finished(Command::new("git").args(["clone", "-q", "--no-checkout", &repository]).arg(&source), "git");
         finished(Command::new("git").args(["checkout", "-q", COMMIT]).current_dir(&source), "git");
+        let project = source.join("pom.xml");
+        fs::write(&project, without_repeated_dependencies(&fs::read_to_string(&project).unwrap())).unwrap();
         let package = |folder: &Path, more: &[&str]| {
             let skipped = ["-Dmaven.test.skip", "-Drat.skip", "-Dcheckstyle.skip"];
             finished(
@@ -102,4 +105,23 @@ fn build() -> PathBuf {
         package(&source.join("connectors/rocketmq-replicator"), &[]);
     });
     source
+}
+
+/// The project declares two dependencies twice, which Maven refuses from 3.10 on.
+fn without_repeated_dependencies(project: &str) -> String {
+    const END: &str = "</dependency>";
+    let mut seen = BTreeSet::new();
+    project.split_inclusive(END).filter(|part| !part.ends_with(END) || seen.insert(part.trim_start())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_declaration_of_a_dependency_stays() {
+        let [a, b, c] = ["a", "b", "c"].map(|name| format!("<dependency>{name}</dependency>"));
+        let found = without_repeated_dependencies(&format!("<all>{a} {b} {c}\n\n{b}</all>"));
+        assert_eq!(found, format!("<all>{a} {b} {c}</all>"));
+    }
 }
