@@ -153,6 +153,8 @@ fn without_a_node_nearby_ten_links_share_their_requests_and_only_late_messages_c
 }
 
 mod soak {
+    use serde_json::Value;
+
     use super::*;
 
     #[test]
@@ -178,7 +180,9 @@ mod soak {
         let (began, roll_call) =
             (Instant::now(), || regions.members.any().get("/v1/links/dr0/moves")["items"][0]["roll_call"].take());
         let crossed = regions.count(|| {
-            while roll_call()["complete"] != true && began.elapsed() < Duration::from_secs(400) {
+            // A group is missed only after three of its pauses, and a far node sees long ones.
+            let is_settled = |roll_call: Value| roll_call["complete"] == true && roll_call["groups"]["quiet"] == 0;
+            while !is_settled(roll_call()) && began.elapsed() < Duration::from_secs(400) {
                 traffic.run(Content::Json, 150, 5);
             }
         });
