@@ -57,8 +57,11 @@ class Migration {
     let shown = "";
     this.page.watch({ limit: 0 }, (overview) => {
       this.overview = overview;
-      const names = overview.map?.instances.map(({ name }) => name) ?? [];
-      if (shown !== `${names}.`) put(chooser, this.form(names));
+      const instances = overview.map?.instances ?? [];
+      const names = instances.map(({ name }) => name);
+      // The first one is preselected, and a standby has no applications to move.
+      const options = instances.toSorted((one, other) => Number(one.standby) - Number(other.standby));
+      if (shown !== `${names}.`) put(chooser, this.form(options.map(({ name }) => name)));
       shown = `${names}.`;
       this.draw();
     });
