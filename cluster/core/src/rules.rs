@@ -14,6 +14,12 @@ pub const MAXIMUM_PAST_RULES: usize = 16;
 /// readable size.
 pub const MAXIMUM_RULE_BYTES: usize = 64 * 1024 * 1024;
 
+/// Maximum length of an SQL92 filter, in bytes.
+pub const MAXIMUM_SQL_BYTES: usize = 16 * 1024;
+
+/// Maximum number of texts in a list of an SQL92 filter.
+pub const MAXIMUM_SQL_LIST: usize = 1_000;
+
 /// Interpretation of message bodies by filters and transforms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

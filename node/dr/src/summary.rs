@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use causeway_api::link::{LinkFigures, LinkView};
 use causeway_api::status::ConditionView;
 use causeway_core::ids::{NodeId, Timestamp};
-use causeway_core::link::{Link, Protection};
+use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::state::State;
@@ -121,8 +121,7 @@ pub fn by_link(streams: Vec<StreamSurvey<'_>>) -> BTreeMap<Name, Vec<StreamSurve
 /// Summarises the metrics of a link. Lag and RPO cover only streams from the primary: copies to the instance that
 /// accepts producers can be late, but no data is at risk.
 pub fn figures(context: &Context, link: &Link, streams: &[StreamSurvey<'_>], now: Timestamp) -> LinkFigures {
-    let is_counted =
-        |stream: &&StreamSurvey<'_>| !(stream.committed.keeps_delayed() && link.spec.is_implied(Protection::Delayed));
+    let is_counted = |stream: &&StreamSurvey<'_>| !link.spec.implies_delayed(stream.committed);
     let mut figures = LinkFigures { streams: streams.iter().filter(is_counted).count(), ..LinkFigures::default() };
     for stream in streams.iter().filter(is_counted) {
         let count = figures.stream_states.entry(stream.condition.state).or_default();

@@ -1,6 +1,6 @@
 //! Finds the instance that serves a topic. Does no I/O.
 
-use causeway_core::link::{GroupTopic, Link, Protection};
+use causeway_core::link::{GroupTopic, Link};
 use causeway_core::name::Name;
 use causeway_core::operation::{OperationKind, OperationStep};
 use causeway_core::state::State;
@@ -89,9 +89,7 @@ fn copying_link<'a>(view: &'a State, source: &Name, topic: &str) -> Option<&'a L
     // A client cannot change the name of its topic.
     let links = links.filter(|link| link.spec.selects(topic) && link.spec.mapping.target_of(topic) == topic);
     // By default, a link copies the dead letters of only some groups that it selects.
-    let may_copy =
-        |link: &Link| !(topic.starts_with(DEAD_LETTER_PREFIX) && link.spec.is_implied(Protection::DeadLetters));
-    let links = links.filter(|link| may_copy(link) || has_stream(view, link, topic));
+    let links = links.filter(|link| !link.spec.implies_topic(topic) || has_stream(view, link, topic));
     // Of several standbys, the one that is in use counts.
     let source = view.successor(source);
     let link = links

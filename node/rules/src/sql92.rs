@@ -42,10 +42,10 @@ use std::collections::BTreeSet;
 pub use error::Error;
 
 /// Maximum length of an expression, in bytes.
-pub const MAXIMUM_EXPRESSION_BYTES: usize = 16 * 1024;
+pub const MAXIMUM_EXPRESSION_BYTES: usize = causeway_core::rules::MAXIMUM_SQL_BYTES;
 
 /// Maximum number of texts in a list after IN.
-pub const MAXIMUM_LIST_LENGTH: usize = 1000;
+pub const MAXIMUM_LIST_LENGTH: usize = causeway_core::rules::MAXIMUM_SQL_LIST;
 
 /// Maximum nesting of operators, and of parentheses, NOT and signs.
 pub const MAXIMUM_NESTING: usize = 64;

@@ -13,7 +13,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{LinkSpec, Selection};
+use crate::delayed::is_delay_topic;
 use crate::settings_sync::SettingsSync;
+use crate::stream::Stream;
+use crate::topic::DEAD_LETTER_PREFIX;
 
 /// An option of a link that is on by default, by the name of its field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -46,6 +49,19 @@ impl LinkSpec {
     #[must_use]
     pub fn is_implied(&self, what: Protection) -> bool {
         self.extensions.implied.contains(&what)
+    }
+
+    /// True if it selects a topic only by default.
+    #[must_use]
+    pub fn implies_topic(&self, topic: &str) -> bool {
+        is_delay_topic(topic) && self.is_implied(Protection::Delayed)
+            || topic.starts_with(DEAD_LETTER_PREFIX) && self.is_implied(Protection::DeadLetters)
+    }
+
+    /// True if one of its streams copies delayed messages only by default.
+    #[must_use]
+    pub fn implies_delayed(&self, stream: &Stream) -> bool {
+        stream.keeps_delayed() && self.is_implied(Protection::Delayed)
     }
 
     /// True if nobody has turned it on or off.

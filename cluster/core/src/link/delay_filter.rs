@@ -6,12 +6,8 @@
 use super::{LinkSpec, Pattern, Selection, TopicPolicy};
 use crate::delayed::{OF_APPLICATIONS, rules};
 use crate::name::Name;
-use crate::rules::Rules;
+use crate::rules::{MAXIMUM_SQL_BYTES, MAXIMUM_SQL_LIST, Rules};
 use crate::stream::tags;
-
-/// Longest expression, and longest list in one, that the SQL92 filter compiles.
-const MAXIMUM_BYTES: usize = 16 * 1024;
-const MAXIMUM_LIST: usize = 1_000;
 
 /// Filter for the delay topics of one of a link's instances. `namespace` is the prefix of all its topics. None if SQL92
 /// cannot express the link's patterns exactly, or not within its limits.
@@ -42,7 +38,7 @@ pub fn rules_of(link: &LinkSpec, from: &Name, namespace: &str) -> Option<Rules> 
     };
     let (delayed, retried, is_retry) = (of("REAL_TOPIC")?, of("RETRY_TOPIC")?, "(REAL_TOPIC STARTSWITH '%RETRY%')");
     let sql = format!("{OF_APPLICATIONS} AND ((NOT {is_retry} AND {delayed}) OR ({is_retry} AND {retried}))");
-    (sql.len() <= MAXIMUM_BYTES).then(|| Rules { sql: Some(sql), ..Rules::default() })
+    (sql.len() <= MAXIMUM_SQL_BYTES).then(|| Rules { sql: Some(sql), ..Rules::default() })
 }
 
 /// Patterns of the topics whose delayed messages that filter leaves out, because their policy has more than tags.
@@ -60,7 +56,7 @@ fn takes_all(policy: &TopicPolicy) -> bool {
 /// The condition of a policy that has only tags. The recall of a timed message has none of them.
 fn has_tag(policy: &TopicPolicy) -> Option<String> {
     let rules = &policy.options.rules;
-    let tags = tags(&rules.tag_expression).filter(|tags| rules.are_only_tags() && tags.len() <= MAXIMUM_LIST)?;
+    let tags = tags(&rules.tag_expression).filter(|tags| rules.are_only_tags() && tags.len() <= MAXIMUM_SQL_LIST)?;
     let listed = is_in("TAGS", tags.into_iter().map(|tag| tag.replace('\'', "''")))?;
     Some(format!("({listed} OR TIMER_DEL_UNIQKEY IS NOT NULL)"))
 }

@@ -70,10 +70,6 @@ impl TopicMove {
             giver.remove(&pattern);
             plan.topics.extend(names.iter().map(|name| format!("{prefix}{name}")));
         }
-        // A default stays: such a link leaves out the dead letters that another one copies.
-        for spec in [&mut plan.from, &mut plan.to].into_iter().filter(|spec| spec.is_implied(Protection::DeadLetters)) {
-            spec.dead_letters = spec.groups.clone();
-        }
         if link.spec.is_implied(Protection::DeadLetters) {
             plan.add_dead_letters(link, all);
         }

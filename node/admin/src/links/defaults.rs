@@ -6,7 +6,7 @@ use causeway_core::delayed::is_delay_topic;
 use causeway_core::link::{CopyDirection, FoundTopic, Link, LinkSpec, Protection};
 use causeway_core::state::State;
 use causeway_dr::topics::Topics;
-use causeway_dr::topics::by_default::{Examiner, LeftOut, is_implied};
+use causeway_dr::topics::by_default::{Examiner, LeftOut};
 use futures::StreamExt as _;
 
 use crate::http::identity::Identity;
@@ -43,7 +43,7 @@ pub(super) async fn admit(
 ) -> BTreeSet<String> {
     let listed = topics.clone();
     let examiner = &Examiner::new(&context.instances, view, link, way, &listed);
-    let implied = listed.selected.iter().chain(&listed.delayed).filter(|found| is_implied(link, &found.topic));
+    let implied = listed.selected.iter().chain(&listed.delayed).filter(|found| link.spec.implies_topic(&found.topic));
     let examined = futures::stream::iter(implied).map(|found| async move { (found, examiner.admit(found).await) });
     let (mut left_out, mut warnings) = (BTreeSet::new(), BTreeSet::new());
     for (FoundTopic { topic, .. }, verdict) in examined.buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await {
@@ -56,6 +56,6 @@ pub(super) async fn admit(
     }
     topics.selected.retain(|found| !left_out.contains(&found.topic));
     topics.delayed.retain(|found| !left_out.contains(&found.topic));
-    topics.unfit.retain(|topic, _| !is_implied(link, topic));
+    topics.unfit.retain(|topic, _| !link.spec.implies_topic(topic));
     warnings
 }

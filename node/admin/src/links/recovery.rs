@@ -170,7 +170,7 @@ pub(super) async fn expect_shape(app: &AppState, spec: &LinkSpec) -> Result<(), 
         found.filter(|found| !view.links_at(&found.source).is_empty()).collect()
     };
     let selected = listed.ok().and_then(Result::ok).map_or_else(known, |topics| topics.selected);
-    let selected = selected.iter().filter(|found| !topics::by_default::is_implied(&link, &found.topic));
+    let selected = selected.iter().filter(|found| !link.spec.implies_topic(&found.topic));
     let mut new = selected.filter(|found| view.links_at(&found.source).iter().all(|(other, _)| other.id != link.id));
     new.find_map(|found| view.conflict(&link, found)).map_or(Ok(()), |conflict| Err(Refusal::from(conflict).into()))
 }

@@ -8,7 +8,7 @@ use actix_web::web::{Data, Path, Payload};
 use causeway_api::change::{ChangePlan, ChangeQuery};
 use causeway_api::link::CreateLink;
 use causeway_api::topic_move::MoveTopics;
-use causeway_core::command::{Command, Envelope};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::link::{Link, MAXIMUM_LINK_ENTRIES, TopicMove};
 use causeway_core::outcome::Outcome;
@@ -72,13 +72,12 @@ async fn move_topics(
     wanted.from = whole.with_defaults(wanted.from);
     let command = Command::MoveTopics(Box::new(wanted.clone()));
     app.check_version(command.since())?;
-    let mut after = State::clone(&whole);
-    let trial = Envelope { version: whole.cluster_version, request: 0, at: clock::now(), command };
-    if let Outcome::Refused(refusal) = after.apply(u64::MAX, &trial) {
+    let (after, outcome) = app.applied(&whole, command.clone());
+    if let Outcome::Refused(refusal) = outcome {
         return Err(who.reported(refusal.into()));
     }
     if !dry_run {
-        app.change(&who, trial.command).await.map_err(|error| who.reported(error))?;
+        app.change(&who, command).await.map_err(|error| who.reported(error))?;
         tracing::info!(from = %from.spec.name, %to, topics = wanted.topics.len(), "moved topics to another link");
     }
     let to = find(&after, to.as_str())?;

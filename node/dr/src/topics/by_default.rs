@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::delayed::{delivered_topic, finished_topic, is_delay_topic};
-use causeway_core::link::{CopyDirection, FoundTopic, Link, Protection};
+use causeway_core::link::{CopyDirection, FoundTopic, Link};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::{DEAD_LETTER_PREFIX, Endpoint};
@@ -30,15 +30,7 @@ use crate::links::client_with_masters;
 /// Longest time after which a topic that was left out is examined again.
 const RECHECK: Duration = Duration::from_secs(60);
 
-/// True if a link selects a topic only by default.
-#[must_use]
-pub fn is_implied(link: &Link, topic: &str) -> bool {
-    let is_implied = |what| link.spec.is_implied(what);
-    is_delay_topic(topic) && is_implied(Protection::Delayed)
-        || topic.starts_with(DEAD_LETTER_PREFIX) && is_implied(Protection::DeadLetters)
-}
-
-/// Reason why such a topic gets no stream.
+/// Reason why a topic that a link selects only by default gets no stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeftOut {
     /// Its group consumes no topic of the link, or another stream copies it.

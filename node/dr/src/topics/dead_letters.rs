@@ -8,7 +8,7 @@ use causeway_rocketmq::{Client, Error};
 use causeway_runtime::group_names::is_kept;
 use futures::StreamExt as _;
 
-use super::by_default::{Examiner, LeftOut, is_implied};
+use super::by_default::{Examiner, LeftOut};
 
 /// The dead letters of one group, which no stream copies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) async fn sort_out(
     link: &Link,
     unfollowed: Vec<&FoundTopic>,
 ) -> (Vec<String>, BTreeMap<String, Unprotected>) {
-    let is_new = |found: &&FoundTopic| link.spec.selects(&found.topic) && !is_implied(link, &found.topic);
+    let is_new = |found: &&FoundTopic| link.spec.selects(&found.topic) && !link.spec.implies_topic(&found.topic);
     let (new, others): (Vec<_>, Vec<_>) = unfollowed.into_iter().partition(is_new);
     let (mut new, mut unprotected) =
         (Vec::from_iter(new.into_iter().map(|found| found.topic.clone())), BTreeMap::new());

@@ -30,7 +30,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::links::board::{Findings, LinkBoard};
 use crate::links::rounds;
 use crate::offsets::leftovers::clamp_missing;
-use crate::topics::by_default::{Examiner, Waiting, is_implied};
+use crate::topics::by_default::{Examiner, Waiting};
 use crate::topics::names;
 use crate::topics::{Topics, look, ways};
 
@@ -196,7 +196,7 @@ async fn follow<P: Proposer>(
         let topics = Topics { selected, ..topics };
         // Compares with the latest state: another node may have been faster.
         let mut news = news(&proposer.view(), link, way.0, &topics, &mut findings);
-        let implied = Vec::from_iter(news.extract_if(.., |found| is_implied(link, &found.topic)));
+        let implied = Vec::from_iter(news.extract_if(.., |found| link.spec.implies_topic(&found.topic)));
         let examiner = Examiner::new(instances, &view, link, way, &topics);
         let has_brokers = !implied.is_empty() && !view.brokers_of_link(link, way.0).is_empty();
         let sources = BTreeSet::from_iter(implied.iter().map(|found| &found.source));
@@ -343,7 +343,7 @@ async fn give_streams<P: Proposer>(
 /// Selects the topics that have no stream of the link yet. Records unsuitable and deleted ones in `findings`.
 fn news(view: &State, link: &Link, source: &Name, topics: &Topics, findings: &mut Findings) -> Vec<FoundTopic> {
     let Topics { selected, delayed, unfit, all, present } = topics;
-    findings.left_out.extend(unfit.clone().into_iter().filter(|(topic, _)| !is_implied(link, topic)));
+    findings.left_out.extend(unfit.clone().into_iter().filter(|(topic, _)| !link.spec.implies_topic(topic)));
     let of_way = view.streams_of_link(&link.spec.name).filter(|stream| stream.spec.source.instance == *source);
     let mut followed = BTreeSet::new();
     for stream in of_way {
