@@ -119,6 +119,8 @@ pub struct Partition {
 extensions! {
     PartitionExtensions {
         701 => overlap: Option<Arc<Overlap>>,
+        /// True if it reads its queue from the beginning once its fault is resolved.
+        920 => must_read_again: bool,
     }
 }
 
@@ -253,6 +255,14 @@ impl Partition {
         self.furthest_next = 0;
         self.activations.clear();
         self.extensions.overlap = None;
+    }
+
+    /// Restarts it if it must read its queue again. A fault needs its decision first, so that no loss goes unnoticed.
+    pub(crate) fn read_again_if_due(&mut self) {
+        if self.fault.is_none() && std::mem::take(&mut self.extensions.must_read_again) {
+            self.restart(StartPosition::Earliest);
+            self.start_epoch();
+        }
     }
 
     /// Starts a new epoch with the same owner, who then recovers what it left in flight under the old one.

@@ -83,10 +83,10 @@ impl State {
         let changed = self.streams_of_link(&link.name).filter(has_other_rules).filter(|_| !is_narrower);
         for id in Vec::from_iter(changed.flat_map(|stream| self.partition_ids(stream.id))) {
             let Ok(partition) = self.partition_mut(&id) else { continue };
-            if partition.furthest() > 0 && partition.fault.is_none() {
-                partition.restart(StartPosition::Earliest);
-                partition.start_epoch();
-            }
+            // Also at offset 0: its owner may have passed messages, and not have reported that yet.
+            partition.extensions.must_read_again |=
+                partition.checkpoint.is_some() || partition.start != StartPosition::Earliest;
+            partition.read_again_if_due();
         }
     }
 
@@ -99,8 +99,7 @@ impl State {
 
     /// Tests whether a stream reads at a broker. By default, a link does not depend on brokers without its topics.
     pub fn brokers_to_read<'a>(&'a self, stream: &'a Stream) -> impl Fn(&str) -> bool + 'a {
-        let link = self.link_of_stream(stream).filter(|link| link.spec.is_implied(Protection::Delayed));
-        let brokers = link.filter(|_| stream.keeps_delayed()).map(|link| {
+        let brokers = self.link_of_stream(stream).filter(|link| link.spec.implies_delayed(stream)).map(|link| {
             let mut brokers = self.brokers_of_link(link, &stream.spec.source.instance);
             brokers.extend(self.partitions_of(stream.id).map(|(id, partition)| partition.source_broker(id)));
             brokers

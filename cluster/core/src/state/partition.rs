@@ -73,7 +73,10 @@ impl State {
                 parked: Vec::new(),
                 queue: SourceQueue { broker, ..SourceQueue::default() },
                 group_offsets: Arc::default(),
-                extensions: PartitionExtensions { overlap: self.overlap_from_opposite(id.stream, &source.queue_id()) },
+                extensions: PartitionExtensions {
+                    overlap: self.overlap_from_opposite(id.stream, &source.queue_id()),
+                    ..Default::default()
+                },
             };
             self.partitions.insert(id, partition);
         }
@@ -223,6 +226,7 @@ impl State {
         }
         partition.fault = None;
         partition.start_epoch();
+        partition.read_again_if_due();
         if partition.resolved.len() >= MAXIMUM_RESOLVED_FAULTS {
             partition.resolved.remove(0);
         }

@@ -1,10 +1,12 @@
 use actix_web::http::Method;
 use causeway_core::command::{CURRENT_VERSION, Command, NewPartition, Progress};
 use causeway_core::delayed::{DELAY_TOPICS, storage_topic};
+use causeway_core::fault::{Fault, Resolution};
 use causeway_core::instance::{Hosted, InstanceSpec};
 use causeway_core::link::{FoundTopic, GroupTopic};
+use causeway_core::partition::PartitionId;
 use causeway_core::stream::Stream;
-use causeway_core::topic::Endpoint;
+use causeway_core::topic::{Endpoint, StartPosition};
 use causeway_core::user::{Role, TopicPattern, UserSpec};
 use causeway_test_support::replica::{ME, checkpoint, queue};
 use serde_json::{Value, json};
@@ -61,6 +63,19 @@ fn follow_levels(fixture: &Fixture) -> Stream {
     follow(fixture, DELAY_TOPICS[0], &storage_topic(&name("dr"), DELAY_TOPICS[0]))
 }
 
+/// A partition of delayed messages with a checkpoint.
+fn levels_at(fixture: &Fixture, offset: i64) -> PartitionId {
+    let stream = follow_levels(fixture).id;
+    let partitions = vec![NewPartition { source: queue(0), target: queue(0) }];
+    fixture.cluster.apply(Command::AddPartitions { stream, partitions });
+    let id = PartitionId { stream, source: queue(0).into() };
+    let epoch = fixture.cluster.view_now().partitions[&id].epoch.next();
+    fixture.cluster.apply(Command::Assign { partition: id.clone(), node: ME, epoch });
+    let progress = vec![Progress { partition: id.clone(), checkpoint: checkpoint(epoch.0, offset) }];
+    fixture.cluster.apply(Command::RecordProgress { node: ME, progress });
+    id
+}
+
 #[actix_web::test]
 async fn defaults_follow_the_link_and_choices_stay() {
     let fixture = fixture();
@@ -107,25 +122,50 @@ async fn a_team_keeps_a_link_with_defaults_and_widens_no_sync_of_settings() {
 async fn delayed_messages_are_read_again_when_a_link_selects_more() {
     let fixture = fixture();
     put(&fixture, topics(&["pay*", "stock"]), &[]).await;
-    let stream = follow_levels(&fixture).id;
-    let partitions = vec![NewPartition { source: queue(0), target: queue(0) }];
-    fixture.cluster.apply(Command::AddPartitions { stream, partitions });
-    let partition =
-        || fixture.cluster.view_now().partitions_of(stream).map(|(id, it)| (id.clone(), it.clone())).next().unwrap();
-    let (id, epoch) = (partition().0, partition().1.epoch.next());
-    fixture.cluster.apply(Command::Assign { partition: id.clone(), node: ME, epoch });
-    let progress = vec![Progress { partition: id, checkpoint: checkpoint(epoch.0, 40) }];
-    fixture.cluster.apply(Command::RecordProgress { node: ME, progress });
+    let id = levels_at(&fixture, 40);
+    let partition = || fixture.cluster.view_now().partitions[&id].clone();
 
     put(&fixture, topics(&["pay*"]), &[]).await;
-    assert_eq!(partition().1.furthest(), 40);
+    assert_eq!(partition().furthest(), 40);
     put(&fixture, json!({ "delayed": false, "topics": { "include": ["pay*", "orders"] } }), &[]).await;
-    assert_eq!(partition().1.furthest(), 40);
+    assert_eq!(partition().furthest(), 40);
     put(&fixture, topics(&["pay*", "orders"]), &[]).await;
-    assert!(partition().1.checkpoint.is_none() && partition().1.is_restarted());
+    assert!(partition().checkpoint.is_none() && partition().is_restarted());
 
     run(&fixture, vec![Ask(Method::DELETE, "/v1/links/dr?keep_streams=true", None, &[])]).await;
-    assert!(fixture.cluster.view_now().stream_by_id(stream).is_none(), "it is of no use without its link");
+    assert!(fixture.cluster.view_now().stream_by_id(id.stream).is_none(), "it is of no use without its link");
+}
+
+#[actix_web::test]
+async fn a_faulted_partition_reads_its_delayed_messages_again_after_the_decision() {
+    for resolution in [Resolution::Retry, Resolution::Skip, Resolution::Restart { start: StartPosition::Latest }] {
+        let fixture = fixture();
+        put(&fixture, topics(&["pay*"]), &[]).await;
+        let id = levels_at(&fixture, 40);
+        let partition = || fixture.cluster.view_now().partitions[&id].clone();
+        let fault = Fault::SourceGap { from: 40, to: 42 };
+        fixture.cluster.apply(Command::RaiseFault { partition: id.clone(), epoch: partition().epoch, fault });
+        put(&fixture, topics(&["pay*", "orders"]), &[]).await;
+        let raised = partition().fault.expect("a change of the link decides no fault");
+        assert_eq!(partition().furthest(), 40);
+
+        fixture.cluster.apply(Command::DecideFault { partition: id.clone(), raised, resolution });
+        let after = partition();
+        assert!(after.fault.is_none() && !after.extensions.must_read_again, "{resolution:?}");
+        assert_eq!((after.checkpoint, after.start), (None, StartPosition::Earliest), "{resolution:?}");
+    }
+}
+
+#[actix_web::test]
+async fn unreported_progress_under_the_old_filter_passes_no_delayed_message() {
+    let fixture = fixture();
+    put(&fixture, topics(&["pay*"]), &[]).await;
+    let id = levels_at(&fixture, 0);
+    let late = checkpoint(fixture.cluster.view_now().partitions[&id].epoch.0, 3);
+    put(&fixture, topics(&["pay*", "orders"]), &[]).await;
+    let progress = vec![Progress { partition: id.clone(), checkpoint: late }];
+    fixture.cluster.apply(Command::RecordProgress { node: ME, progress });
+    assert_eq!(fixture.cluster.view_now().partitions[&id].furthest(), 0);
 }
 
 #[actix_web::test]
