@@ -38,7 +38,8 @@ use crate::rules::Rules;
 use crate::settings_sync::SettingsSync;
 use crate::shared_map::SharedMap;
 use crate::stream::{
-    CLOCK_MARGIN_MILLISECONDS, DesiredState, FilterAt, QueueMapping, RunOptions, Stream, StreamNetworks, StreamSpec,
+    CLOCK_MARGIN_MILLISECONDS, DesiredState, FilterAt, LeftLetters, QueueMapping, RunOptions, Stream, StreamNetworks,
+    StreamSpec,
 };
 use crate::topic::{DEAD_LETTER_PREFIX, Endpoint, QueueId, StartPosition};
 
@@ -311,6 +312,8 @@ extensions! {
         825 => refilled_undecided: bool,
         /// Its latest moves, oldest first.
         826 => moves: Vec<Arc<moves::MoveRecord>>,
+        /// By topic and source instance: the dead letters of removed streams that have no successor yet.
+        920 => left_letters: SharedMap<(String, Name), LeftLetters>,
     }
 }
 

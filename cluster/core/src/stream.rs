@@ -229,6 +229,20 @@ pub struct LinkMember {
 /// An offset for each queue of a dead-letter topic.
 pub type LetterOffsets = BTreeMap<QueueId, i64>;
 
+/// Replaced streams, each with the first offsets at which its dead letters were not replayed, by topic.
+///
+/// Each has its own offsets, because a topic that was lost with its instance begins again at 0.
+pub type Predecessors = BTreeMap<StreamId, BTreeMap<Endpoint, LetterOffsets>>;
+
+/// The dead letters of a stream that its link has removed, until a successor takes them over.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeftLetters {
+    /// The latest first.
+    pub topics: Vec<Endpoint>,
+    /// That stream, and its predecessors.
+    pub writers: Predecessors,
+}
+
 /// A stream with its current state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
@@ -273,6 +287,8 @@ extensions! {
         901 => ends_at_start: Arc<QueueEnds>,
         /// Dead-letter topics before `replayed_of`, the latest first, each with its `replayed`.
         920 => earlier_letters: Vec<(Endpoint, LetterOffsets)>,
+        /// The streams whose dead letters it has taken over.
+        921 => predecessors: Predecessors,
     }
 }
 

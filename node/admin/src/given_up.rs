@@ -9,7 +9,8 @@ use std::time::Duration;
 use causeway_core::bus::{Reader, ReaderId};
 use causeway_core::command::Command;
 use causeway_core::format::counted;
-use causeway_core::ids::Timestamp;
+use causeway_core::ids::{StreamId, Timestamp};
+use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::QueueId;
@@ -38,8 +39,8 @@ pub(crate) async fn warnings(site: &AppState, command: &Command) -> Vec<String> 
 pub(crate) async fn sentences(site: &AppState, command: &Command) -> Vec<String> {
     let (context, before) = (&site.context, site.context.cluster.view());
     let (after, _) = site.applied(&before, command.clone());
-    let Removed { streams, readers, topics } = Removed::between(&before, &after);
-    if streams.is_empty() && readers.is_empty() && topics.is_empty() {
+    let Removed { streams, readers, topics, refilling } = Removed::between(&before, &after);
+    if streams.is_empty() && readers.is_empty() && topics.is_empty() && refilling.is_empty() {
         return Vec::new();
     }
     let permit = site.probe_permit();
@@ -70,7 +71,12 @@ pub(crate) async fn sentences(site: &AppState, command: &Command) -> Vec<String>
     for (stream, count) in streams.into_iter().zip(uncopied) {
         let parked = before.partitions_of(stream.id).map(|(_, partition)| partition.parked.len()).sum::<usize>();
         losses.add(name(stream), "uncopied message", count);
-        losses.add(name(stream), "parked message", parked.try_into().ok());
+        if !is_replaced(&after, stream) {
+            losses.add(name(stream), "parked message", parked.try_into().ok());
+        }
+    }
+    for link in refilling {
+        losses.add(format!("the streams of link {link}"), "open dead letter", None);
     }
     for (owner, topics) in &topics {
         let (subject, stays) = match owner {
@@ -90,6 +96,8 @@ struct Removed<'s> {
     /// Also those that begin at another position.
     readers: Vec<&'s ReaderId>,
     topics: BTreeMap<Owner, Vec<LetterTopic>>,
+    /// Links that kept dead letters for streams which they had not created yet.
+    refilling: Vec<&'s Name>,
 }
 
 impl<'s> Removed<'s> {
@@ -104,6 +112,10 @@ impl<'s> Removed<'s> {
             })
         };
         let with_letters = before.streams.values().filter(|stream| stream.replayed_of.is_some());
+        let left = after.links.values().flat_map(|link| link.extensions.left_letters.values());
+        let left: BTreeSet<&StreamId> = left.flat_map(|letters| letters.writers.keys()).collect();
+        let with_letters = with_letters.filter(|stream| !(left.contains(&stream.id) && is_replaced(after, stream)));
+        let refilling = before.links.iter().filter(|(_, link)| !link.extensions.left_letters.is_empty());
         let owners = with_letters.map(|stream| Owner::Stream(stream.id));
         let topics = owners.chain(before.readers.keys().cloned().map(Owner::Target)).filter_map(|owner| {
             let (mut topics, kept) = (owner.topics(before), owner.topics(after));
@@ -119,8 +131,17 @@ impl<'s> Removed<'s> {
                 .map(|(id, _)| id)
                 .collect(),
             topics: topics.collect(),
+            refilling: refilling.map(|(name, _)| name).filter(|name| !after.links.contains_key(*name)).collect(),
         }
     }
+}
+
+/// True if the link of a removed stream creates another one, which tries its parked messages again.
+fn is_replaced(after: &State, stream: &Stream) -> bool {
+    stream.link.as_ref().is_some_and(|member| {
+        let link = after.links.get(&member.link);
+        link.is_some_and(|link| link.spec.selects_stream(stream) && link.extensions.pending.contains_key(&member.topic))
+    })
 }
 
 /// Messages that nobody copies once a stream is removed. The source is asked, because the lag of a paused stream is
@@ -187,6 +208,9 @@ impl Losses {
         self.0.into_iter().filter_map(sentence).collect()
     }
 }
+
+#[cfg(test)]
+mod link_tests;
 
 #[cfg(test)]
 mod tests {

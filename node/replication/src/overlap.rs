@@ -9,7 +9,7 @@ mod ranges;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
@@ -17,13 +17,15 @@ use causeway_core::ids::Timestamp;
 use causeway_core::link::{ComparedPartition, ComparedStream, Link};
 use causeway_core::overlap::Overlap;
 use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::provenance::Provenance;
 use causeway_core::rules::TransformRules;
 use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream};
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
+use causeway_rocketmq::wire::record::Record;
 use futures::future::try_join_all;
 
-use self::matching::{Expired, Matching, Outlived, Scan};
+use self::matching::{Expired, Identity, Matching, Outlived, Scan, identity};
 use crate::boundary::fingerprint_at;
 use crate::ports::{Queue, Read, Source};
 use crate::request_error::RequestError;
@@ -37,6 +39,22 @@ const DISORDER: i64 = 3_000;
 
 /// Time after a failover in which the streams from the lost instance may still write, in ms.
 const LAST_WRITES: i64 = 60_000;
+
+/// The source message of a dead letter.
+#[derive(Debug, Clone)]
+pub struct Failed {
+    queue: QueueId,
+    offset: i64,
+    identity: Identity,
+}
+
+impl Failed {
+    #[must_use]
+    pub fn of(letter: &Provenance<'_>, record: &Record) -> Self {
+        let queue = QueueId { broker: letter.broker.to_string(), queue: letter.queue };
+        Self { queue, offset: letter.offset, identity: identity(record, true) }
+    }
+}
 
 /// Opens the queues of instances.
 pub trait Topics {
@@ -60,6 +78,11 @@ pub trait Topics {
     /// Store time of the oldest message of a queue's broker, if that is known to have deleted older ones.
     fn retained_since(&self, _queue: &Self::Queue) -> impl Future<Output = Result<Option<i64>, RequestError>> {
         std::future::ready(Ok(None))
+    }
+
+    /// The messages whose open dead letters a stream has taken over. To try them again would store them twice.
+    fn failed(&self, _view: &State, _stream: &Stream) -> impl Future<Output = Vec<Failed>> {
+        std::future::ready(Vec::new())
     }
 
     /// Offset of the slowest consumer group in a queue, if it is to get messages that the other instance has deleted.
@@ -144,8 +167,18 @@ pub async fn compare<T: Topics>(
         if !stream.spec.rules.select_everything() {
             matching.filters.insert(stream.spec.source.instance == link.primary, rulebook(view, stream, &[], None)?);
         }
+        let mut failed = BTreeMap::<_, BTreeMap<_, _>>::new();
+        if open_partitions(view, stream).any(|(_, part)| part.checkpoint.is_none() || part.lacking() > 0) {
+            for Failed { queue, offset, identity } in topics.failed(view, stream).await {
+                failed.entry(queue).or_default().insert(offset, identity);
+            }
+        }
         for (id, partition) in open_partitions(view, stream) {
-            Part { link, stream, id, partition }.exclude_unwanted(topics, view, &mut matching).await?;
+            let part = Part { link, stream, id, partition };
+            part.exclude_unwanted(topics, view, &mut matching).await?;
+            if let Some((queue, failed)) = failed.remove_entry(&partition.source(id).queue_id()) {
+                matching.scan_mut(part.reads_primary(), &queue)?.hold_failed(&failed).await;
+            }
         }
     }
     matching.run().await?;

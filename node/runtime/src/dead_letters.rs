@@ -5,21 +5,25 @@
 
 mod census;
 mod index;
+mod inherited;
 
 use std::time::Duration;
 
 use causeway_core::bus::{ClosedSpan, Reader, ReaderId};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{InstanceIdentity, StreamId, Timestamp};
-use causeway_core::provenance::Kind;
+use causeway_core::provenance::{Kind, StreamKey};
 use causeway_core::state::State;
-use causeway_core::topic::Endpoint;
+use causeway_core::stream::Stream;
+use causeway_core::topic::{Endpoint, QueueId};
 use causeway_replication::request_error::RequestError;
+use causeway_replication::stream_rules::key;
 use causeway_replication::transform::past::provenance;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Class, Client, Error, Pull, PullRequest, Queue};
 
 pub use self::census::{Census, keep};
+pub use self::inherited::Inherited;
 
 /// Property of a target's dead letter that names the target.
 pub const TARGET_PROPERTY: &str = "CAUSEWAY_TARGET";
@@ -41,6 +45,26 @@ pub struct LetterTopic {
     /// Name of the topic in the settings. A switchover does not change it.
     named: String,
     instance: InstanceIdentity,
+}
+
+/// A dead letter of a stream in its topic.
+#[derive(Debug)]
+pub struct LetterPlace {
+    pub writer: StreamKey,
+    queue: QueueId,
+    offset: i64,
+    /// End of that queue.
+    end: i64,
+}
+
+impl LetterPlace {
+    /// None unless the record is a dead letter of a stream.
+    #[must_use]
+    pub fn of(queue: &Queue, end: i64, record: &Record) -> Option<Self> {
+        let writer = provenance(record).filter(|letter| letter.kind == Kind::DeadLetter)?.stream;
+        let queue = QueueId { broker: queue.broker.to_string(), queue: queue.id };
+        Some(Self { writer, queue, offset: record.queue_offset, end })
+    }
 }
 
 impl Owner {
@@ -78,6 +102,18 @@ impl LetterTopic {
         });
         let origin = format!("{origin}/{}", self.named);
         ClosedSpan { origin, offsets: offset..offset + 1, born_until: Timestamp(born) }
+    }
+
+    /// True if a dead letter is of a stream or of one of its predecessors, and was not replayed.
+    #[must_use]
+    pub fn is_open_for(&self, view: &State, stream: &Stream, letter: &LetterPlace) -> bool {
+        let LetterPlace { writer, queue, offset, end } = letter;
+        let own = stream.letter_topics().find(|(known, _)| **known == self.end).map(|(_, replayed)| replayed);
+        let predecessor = stream.extensions.predecessors.get(&writer.stream);
+        let mut replayed = own.into_iter().chain(predecessor.and_then(|topics| topics.get(&self.end)));
+        (writer.stream == stream.id || predecessor.is_some())
+            && key(view, stream) == (StreamKey { stream: stream.id, ..*writer })
+            && replayed.all(|replayed| *offset >= first_unreplayed(replayed.get(queue), *end))
     }
 
     /// The readable queues. Empty if the topic does not exist.
@@ -132,4 +168,30 @@ pub fn is_open(target: &Reader, letter: &ClosedSpan) -> bool {
 #[must_use]
 pub fn first_unreplayed(replayed: Option<&i64>, end: i64) -> i64 {
     replayed.copied().filter(|replayed| *replayed <= end).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_test_support::replica::queue;
+    use causeway_test_support::two_streams::{name, two_streams};
+
+    use super::*;
+
+    #[test]
+    fn the_replays_of_a_predecessor_hide_no_dead_letter_in_a_topic_that_began_again() {
+        let (mut view, old) = (two_streams(), StreamId(1));
+        let topic = Endpoint { instance: name("hohhot"), topic: "failed".to_owned() };
+        let stream = view.streams.get_mut(&name("orders")).unwrap();
+        stream.replayed_of = Some(topic.clone());
+        stream.replayed.insert(queue(0), 1);
+        stream.extensions.predecessors.insert(old, [(topic, [(queue(0), 3)].into())].into());
+        let stream = &view.streams[&name("orders")];
+        let topic = Owner::Stream(stream.id).topics(&view).remove(0);
+        let open = |writer| {
+            let writer = StreamKey { stream: writer, ..key(&view, stream) };
+            let letter = |offset| LetterPlace { writer, queue: queue(0), offset, end: 5 };
+            Vec::from_iter((0..5).filter(|offset| topic.is_open_for(&view, stream, &letter(*offset))))
+        };
+        assert_eq!([open(stream.id), open(old), open(StreamId(2))], [vec![1, 2, 3, 4], vec![3, 4], vec![]]);
+    }
 }

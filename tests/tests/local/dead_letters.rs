@@ -107,6 +107,49 @@ fn a_stream_counts_and_replays_the_dead_letters_of_all_its_topics() {
 }
 
 #[test]
+fn a_refill_keeps_the_dead_letters_of_a_link_and_makes_no_second_ones() {
+    let (world, standby) = (World::start(), StubBroker::start());
+    world.node.register("ht", &standby.access());
+    let wait_open = |open: u64| {
+        world.node.wait_for("/v1/streams/dr.orders", &format!("{open} open"), Duration::from_secs(90), |stream| {
+            stream["figures"]["open_dead_letters"] == open && stream["figures"]["lag_messages"] == 0
+        });
+    };
+    let policy = json!({
+        "topics": ["orders"],
+        "body_format": "json",
+        "transform": { "body": { "form": "JSONPATH", "value": "$.data.body.city" } },
+        "run": { "errors_tolerance": "all", "dead_letters": { "instance": "qd", "topic": "first" } },
+    });
+    world.send(4);
+    let link = json!({
+        "name": "dr", "source": "qd", "target": "ht", "topics": { "include": ["orders"] }, "start": "earliest",
+        "policies": [policy],
+    });
+    world.node.post("/v1/links", &link);
+    wait_open(4);
+
+    // The dead letter is all that is left of the first message.
+    world.broker.stub.store().expire("orders", 0, 1);
+    let plan = world.run("causeway link refill dr");
+    assert!(!plan.contains("given up with"), "{plan}");
+    world.send(1);
+    wait_open(5);
+    assert_eq!(world.broker.stub.store().stored("first", 0).len(), 5);
+    assert_eq!(world.node.get("/v1/streams/dr.orders/failures")["dead_letters"].as_array().unwrap().len(), 5);
+
+    world.run("causeway stream pause dr.orders --wait");
+    world.send(2);
+    world
+        .expect("causeway link delete dr --dry-run", &["link dr: 2 uncopied messages", "link dr: 5 open dead letters"]);
+    world.run("causeway link update dr --policies '[]'");
+    world.expect("causeway stream replay dr.orders", &["5 messages copied"]);
+    assert_eq!(standby.stub.store().stored("orders", 0).len(), 5);
+    world.run("causeway link refill dr");
+    wait_open(0);
+}
+
+#[test]
 fn a_target_keeps_its_dead_letters_and_plans_count_what_they_give_up() {
     let (world, status) = (World::start(), Arc::new(AtomicU16::new(400)));
     let answer = Arc::clone(&status);

@@ -101,7 +101,10 @@ impl State {
     fn without_deleted(&mut self, (id, topic, noticed): (LinkId, &str, Timestamp)) -> Option<Link> {
         let mut link = self.link_by_id(id).filter(|link| link.is_draining() || !link.is_moving())?.clone();
         link.extensions.deleted.remove(topic).filter(|deleted| deleted.at == noticed)?;
-        self.streams_of_topic(&link, topic).iter().for_each(|name| drop(self.remove_stream(name)));
+        for name in self.streams_of_topic(&link, topic) {
+            self.leave_letters(&mut link, &name);
+            let _removed = self.remove_stream(&name);
+        }
         Some(link)
     }
 
@@ -109,6 +112,7 @@ impl State {
         let (mut link, topic) = (self.without_deleted(deleted)?, deleted.1);
         link.homes.retain(|place, _| place.topic != topic);
         link.extensions.given_up.remove(topic);
+        link.extensions.left_letters.retain(|(of, _), _| of != topic);
         self.links.insert(link.spec.name.clone(), link).map(drop)
     }
 
@@ -280,4 +284,5 @@ fn continue_in(partition: &mut Partition, target: QueueId) {
         overlap.spans.retain(|span| span.queue != retired);
     }
     partition.start_epoch();
+    partition.read_again_if_due();
 }

@@ -6,8 +6,8 @@ use super::{Entry, State, expect_version, later};
 use crate::delayed::is_delay_topic;
 use crate::ids::{LinkId, Timestamp};
 use crate::link::{
-    Direction, FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, Protection,
-    StreamOptions, StreamOptionsExtensions,
+    Direction, FoundTopic, GroupTopic, Link, LinkSpec, MAXIMUM_HOMES, MAXIMUM_LINK_BYTES, MAXIMUM_LINKS, StreamOptions,
+    StreamOptionsExtensions,
 };
 use crate::name::Name;
 use crate::outcome::{Limit, Outcome, Refusal, SwitchRefusal};
@@ -184,9 +184,7 @@ impl State {
         }
         let members: Vec<Name> = self.streams_of_link(name).map(|stream| stream.spec.name.clone()).collect();
         for stream in members {
-            let is_wanted = |stream: &Stream| {
-                !(stream.keeps_delayed() && link.iter().any(|link| link.spec.is_implied(Protection::Delayed)))
-            };
+            let is_wanted = |stream: &Stream| !link.iter().any(|link| link.spec.implies_delayed(stream));
             match self.streams.get_mut(&stream) {
                 Some(kept) if keep_streams && kept.comparing_since().is_none() && is_wanted(kept) => {
                     (kept.link, kept.extensions.is_deleted) = (None, false);
@@ -273,6 +271,7 @@ impl State {
         if let Some(stream) = self.streams.get_mut(&name) {
             stream.extensions.comparing_since = since;
         }
+        self.inherit_letters(&name, entry);
         if is_pending && found.source.instance == link.spec.source {
             self.links.entry(link.spec.name).and_modify(|link| _ = link.extensions.pending.remove(&found.topic));
         }

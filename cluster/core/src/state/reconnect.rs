@@ -225,4 +225,8 @@ fn exchange(link: &mut Link, old: &Name, new: &Name) {
     extensions.brokers.remove(old);
     extensions.produced_since.remove(old);
     extensions.dropped_at.remove(old);
+    let left = extensions.left_letters.iter().map(|((topic, from), letters)| {
+        ((topic.clone(), if from == old { new } else { from }.clone()), letters.clone())
+    });
+    extensions.left_letters = left.collect();
 }

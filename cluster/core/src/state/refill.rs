@@ -233,6 +233,7 @@ impl State {
                     .extend(self.brokers_of_stream(stream, at).map(str::to_owned));
             }
         }
+        self.leave_letters(link, &stream.spec.name);
         let _removed = self.remove_stream(&stream.spec.name);
     }
 

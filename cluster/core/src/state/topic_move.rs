@@ -13,7 +13,7 @@ use crate::stream::{LinkMember, Stream, StreamSpec};
 const SINCE: u16 = 8;
 
 impl State {
-    /// The command that moves the matching topics.
+    /// The command that moves the matching topics. Both links still need [`Self::with_defaults`].
     pub fn plan_move(&self, from: &Link, to: &Name, patterns: &[Pattern]) -> Result<TopicMove, Refusal> {
         let streams = self.streams_of_link(&from.spec.name).filter(|stream| !stream.keeps_delayed());
         let all = streams.filter_map(|stream| Some(&stream.link.as_ref()?.topic)).chain(from.extensions.pending.keys());
@@ -162,6 +162,9 @@ impl State {
             self.links.entry(from.spec.name.clone()).and_modify(|from| _ = from.homes.remove(place));
         }
         if let Some(from) = self.links.get_mut(&from.spec.name) {
+            let left = from.extensions.left_letters.iter().filter(|((topic, _), _)| topics.contains(topic.as_str()));
+            to.extensions.left_letters.extend(left.map(|(place, letters)| (place.clone(), letters.clone())));
+            from.extensions.left_letters.retain(|(topic, _), _| !topics.contains(topic.as_str()));
             for topic in topics.into_iter().map(str::to_owned) {
                 if let Some(deleted) = from.extensions.deleted.remove(&topic) {
                     to.extensions.deleted.insert(topic.clone(), deleted);

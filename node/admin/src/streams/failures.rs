@@ -6,14 +6,13 @@ use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
 use causeway_api::failure::{DeadLetterView, FailureList, ParkedView, ReplayAnswer, ReplayRequest};
 use causeway_core::ids::Timestamp;
-use causeway_core::provenance::StreamKey;
+use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_core::topic::QueueId;
-use causeway_replication::stream_rules::key;
 use causeway_replication::write::replay::Letter;
 use causeway_rocketmq::Queue;
 use causeway_runtime::connections::Purpose;
-use causeway_runtime::dead_letters::{LetterTopic, Owner, first_unreplayed};
+use causeway_runtime::dead_letters::{LetterPlace, LetterTopic, Owner, first_unreplayed};
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::read_json;
@@ -69,9 +68,10 @@ async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
                 break;
             }
         };
-        for Waiting { found, is_cut, .. } in queues {
-            list.has_more |= is_cut;
-            list.dead_letters.extend(found.iter().filter_map(|found| shown_letter(found, key(&view, stream))));
+        for waiting in queues {
+            list.has_more |= waiting.is_cut;
+            let letters = waiting.letters(&view, stream, topic);
+            list.dead_letters.extend(letters.filter_map(|(found, letter)| Some(shown_letter(found, letter?))));
         }
         list.dead_letters.sort_by_key(|letter| letter.at);
         list.has_more |= list.dead_letters.len() > MOST_LETTERS;
@@ -84,9 +84,27 @@ async fn list(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 pub(crate) struct Waiting {
     pub(crate) queue: Queue,
     /// Messages of all streams that share the topic, in queue order.
-    pub(crate) found: Vec<Found>,
+    found: Vec<Found>,
+    /// End of the queue.
+    end: i64,
     /// True if the queue contains more.
     pub(crate) is_cut: bool,
+}
+
+impl Waiting {
+    /// Each message, with its content if it is an open dead letter of a stream.
+    pub(crate) fn letters<'w>(
+        &'w self,
+        view: &State,
+        stream: &Stream,
+        topic: &LetterTopic,
+    ) -> impl Iterator<Item = (&'w Found, Option<Letter<'w>>)> {
+        self.found.iter().map(move |found| {
+            let place = LetterPlace::of(&self.queue, self.end, &found.record);
+            let open = place.filter(|place| topic.is_open_for(view, stream, place));
+            (found, open.and_then(|place| Letter::read(&found.record, place.writer)))
+        })
+    }
 }
 
 /// Reads one of the stream's dead-letter topics from the position after the last replay, or from `first` if that is
@@ -107,7 +125,7 @@ pub(crate) async fn unanswered(
         let next = first_unreplayed(replayed.and_then(|replayed| replayed.get(&name)), end);
         let next = next.max(first_unreplayed(first(&name).as_ref(), end));
         let (found, is_cut) = from(&client, &queue, next, (MOST_OF_A_QUEUE, bytes)).await.map_err(failed)?;
-        all.push(Waiting { queue, found, is_cut });
+        all.push(Waiting { queue, found, end, is_cut });
     }
     Ok(all)
 }
@@ -116,11 +134,10 @@ pub(crate) fn name_of(queue: &Queue) -> QueueId {
     QueueId { broker: queue.broker.to_string(), queue: queue.id }
 }
 
-fn shown_letter(Found { queue, record }: &Found, key: StreamKey) -> Option<DeadLetterView> {
-    let letter = Letter::read(record, key)?;
+fn shown_letter(Found { queue, record }: &Found, letter: Letter<'_>) -> DeadLetterView {
     let message = shown(&letter.message(record));
     let Letter { provenance, reason } = letter;
-    Some(DeadLetterView {
+    DeadLetterView {
         source: QueueId { broker: provenance.broker.into_owned(), queue: provenance.queue },
         offset: provenance.offset,
         reason,
@@ -128,7 +145,7 @@ fn shown_letter(Found { queue, record }: &Found, key: StreamKey) -> Option<DeadL
         letter_queue: name_of(queue),
         letter_offset: record.queue_offset,
         message,
-    })
+    }
 }
 
 async fn try_again(

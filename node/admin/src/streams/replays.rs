@@ -8,12 +8,13 @@ use causeway_core::command::Command;
 use causeway_core::ids::{Epoch, StreamId};
 use causeway_core::network::InstanceRoute;
 use causeway_core::partition::{Partition, PartitionId};
-use causeway_core::provenance::{Kind, ProvenanceWriter, StreamKey};
+use causeway_core::provenance::{Kind, ProvenanceWriter};
 use causeway_core::queue_part::QueuePart;
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
-use causeway_core::topic::{Endpoint, QueueId};
+use causeway_core::topic::QueueId;
 use causeway_replication::Share;
+use causeway_replication::overlap::open_partitions;
 use causeway_replication::read::validate::validate;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::queue_of;
@@ -26,7 +27,7 @@ use causeway_replication::write::replay::{Letter, Replay};
 use causeway_rocketmq::Client;
 use causeway_rocketmq::wire::record::Record;
 use causeway_runtime::connections::Purpose;
-use causeway_runtime::dead_letters::Owner;
+use causeway_runtime::dead_letters::{LetterTopic, Owner};
 
 use crate::http::answer::Error;
 use crate::http::identity::Identity;
@@ -74,7 +75,7 @@ pub(crate) async fn replay(
     replayer.parked().await?;
     for topic in Owner::Stream(stream.id).topics(&site.context.cluster.view()) {
         match unanswered(site, stream, &topic, |_| None).await {
-            Ok(queues) => replayer.letters(&topic.end, queues).await?,
+            Ok(queues) => replayer.letters(&topic, queues).await?,
             Err(error) if replayer.answer == ReplayAnswer::default() => return Err(error),
             // A topic that cannot be read must not hide what was done. The next request gets the error.
             Err(_) => replayer.answer.has_more = true,
@@ -128,7 +129,7 @@ impl Replayer<'_> {
             let tried = match found.map_err(|error| unreachable(&end.instance, &error))? {
                 // A message that could not be assigned to a lane is parked in every lane, but copied by only one.
                 Some(found) if is_elsewhere(&found.record) => Tried::LeftOut,
-                Some(found) => self.again(id, partition, &found.record, None).await?,
+                Some(found) => self.again(&id.source, partition, &found.record, None).await?,
                 None => Tried::Failed("the source does not hold it any more".to_owned()),
             };
             self.last_tried.insert(stream, (id.clone(), offset));
@@ -140,21 +141,22 @@ impl Replayer<'_> {
         Ok(())
     }
 
-    async fn letters(&mut self, topic: &Endpoint, queues: Vec<Waiting>) -> Result<(), Error> {
-        let (stream, key) = (self.stream.id, key(self.view, self.stream));
-        for Waiting { queue, found, is_cut } in queues {
+    async fn letters(&mut self, topic: &LetterTopic, queues: Vec<Waiting>) -> Result<(), Error> {
+        let stream = self.stream.id;
+        for waiting in queues {
             let mut next = None;
-            let went = self.queue_of_letters(&found, key, &mut next).await;
+            let went = self.queue_of_letters(topic, &waiting, &mut next).await;
             if let Some(next) = next {
                 // Also after a failure of the target, so that messages already copied are not copied again.
-                let letters = name_of(&queue);
-                let mut note = Command::NoteReplayedIn { stream, topic: topic.clone(), letters: letters.clone(), next };
+                let letters = name_of(&waiting.queue);
+                let mut note =
+                    Command::NoteReplayedIn { stream, topic: topic.end.clone(), letters: letters.clone(), next };
                 if note.since() > self.view.cluster_version {
                     // The stream has only one topic then.
                     note = Command::NoteReplayed { stream, letters, next };
                 }
                 self.site.conclude(self.who, note).await?;
-                self.answer.has_more |= is_cut && matches!(went, Ok(true));
+                self.answer.has_more |= waiting.is_cut && matches!(went, Ok(true));
             }
             went?;
         }
@@ -165,16 +167,16 @@ impl Replayer<'_> {
     /// true if all are completed.
     async fn queue_of_letters(
         &mut self,
-        found: &[Found],
-        key: StreamKey,
+        topic: &LetterTopic,
+        waiting: &Waiting,
         next: &mut Option<i64>,
     ) -> Result<bool, Error> {
-        for Found { record, .. } in found {
+        for (Found { record, .. }, letter) in waiting.letters(self.view, self.stream, topic) {
             if self.is_enough() {
                 self.answer.has_more = true;
                 return Ok(false);
             }
-            if let Some(letter) = Letter::read(record, key)
+            if let Some(letter) = letter
                 && !self.letter(letter, record).await?
             {
                 return Ok(false);
@@ -194,11 +196,18 @@ impl Replayer<'_> {
                 && id.source.queue == source.queue
                 && Share::of(self.stream, id).is_none_or(|share| share.takes(&message))
         };
-        let tried = match self.view.partitions_of(self.stream.id).find(|(id, _)| is_of(id)) {
-            Some((id, partition)) => self.again(id, partition, &message, Some(letter.past())).await?,
+        // A predecessor may have read a broker that is gone. Its dead letters are all that is left of these messages.
+        let other = || {
+            let open = open_partitions(self.view, self.stream).filter(|_| provenance.stream.stream != self.stream.id);
+            open.min_by_key(|(id, _)| id.source.queue != source.queue)
+        };
+        let partition = self.view.partitions_of(self.stream.id).find(|(id, _)| is_of(id)).or_else(other);
+        let source = QueuePart::from(source);
+        let tried = match partition {
+            Some((_, partition)) => self.again(&source, partition, &message, Some(letter.past())).await?,
             None => Tried::Failed("its source queue no longer belongs to the stream".to_owned()),
         };
-        Ok(self.count(&source.into(), offset, tried))
+        Ok(self.count(&source, offset, tried))
     }
 
     /// Counts the result for a message. Returns true if it is completed.
@@ -216,7 +225,7 @@ impl Replayer<'_> {
 
     async fn again(
         &self,
-        id: &PartitionId,
+        from: &QueuePart,
         partition: &Partition,
         record: &Record,
         past: Option<Past<'_>>,
@@ -226,7 +235,7 @@ impl Replayer<'_> {
         }
         let (source, target) = (&self.stream.spec.source, &self.stream.spec.target);
         let identity = self.view.instances.get(&source.instance).map(|instance| instance.identity).unwrap_or_default();
-        let (QueuePart { broker, queue, .. }, life) = (&id.source, partition.source_incarnation);
+        let (QueuePart { broker, queue, .. }, life) = (from, partition.source_incarnation);
         let key = key(self.view, self.stream);
         let stamp = ProvenanceWriter::new(key, Epoch::default(), identity, broker, &source.topic, *queue, life);
         let stamp = stamp.with_kind(Kind::Replay).sealed(self.view.seals_copies());

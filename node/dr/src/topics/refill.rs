@@ -18,12 +18,13 @@ use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, SlaveReads, Stream};
 use causeway_core::topic::{Endpoint, QueueId, StartPosition};
 use causeway_replication::overlap::loss::{Expected, expected, shows_loss};
-use causeway_replication::overlap::{Topics, compare, compared_queues, feeders, open_partitions, pair};
+use causeway_replication::overlap::{Failed, Topics, compare, compared_queues, feeders, open_partitions, pair};
 use causeway_replication::ports::Queue as _;
 use causeway_replication::request_error::RequestError;
 use causeway_replication::rocketmq::{SourceQueue, TargetQueue, queue_of};
 use causeway_runtime::connections::digests::DigestSource;
 use causeway_runtime::connections::{ClientPool, Purpose};
+use causeway_runtime::dead_letters::Inherited;
 use causeway_runtime::group_names::is_kept;
 use causeway_runtime::losses::{Losses, wait_for_dispatch};
 use causeway_runtime::proposer::Proposer;
@@ -234,6 +235,7 @@ impl<P: Proposer + Sync> Refilling<P> {
                 readers,
                 primary: &link.primary,
                 needs: &needs,
+                letters: &Inherited::default(),
                 needs_bodies: true,
             };
             let results = futures::stream::iter(waiting).map(|stream| self.compare_one(stream, topics));
@@ -390,6 +392,7 @@ struct Reading<'a> {
     readers: &'a Semaphore,
     primary: &'a Name,
     needs: &'a Needs,
+    letters: &'a Inherited,
     needs_bodies: bool,
 }
 
@@ -425,6 +428,10 @@ impl Topics for Reading<'_> {
         DigestSource { direct: queue, .. }: &DigestSource,
     ) -> Result<Option<i64>, RequestError> {
         Ok(queue.client.retained_since(&queue.queue.broker).await?)
+    }
+
+    async fn failed(&self, view: &State, stream: &Stream) -> Vec<Failed> {
+        self.letters.of(self.instances, view, stream).await
     }
 
     fn needed_from(&self, topic: &Endpoint, queue: &QueueId) -> Option<i64> {

@@ -38,7 +38,7 @@ const MOST_WAITING: usize = 200_000;
 const REMEMBERED: usize = 50_000;
 
 /// Stays the same in every copy of a message.
-type Identity = [u64; 2];
+pub(super) type Identity = [u64; 2];
 
 /// Messages at the beginning of a queue that the other side has had.
 #[derive(Clone, Copy)]
@@ -154,6 +154,24 @@ impl<Q: Queue> Scan<Q> {
             run: None,
             may_exclude: true,
             parts_before: None,
+        }
+    }
+
+    /// Holds the messages at these offsets, unless the queue has others there by now or does not return them.
+    pub(super) async fn hold_failed(&mut self, failed: &BTreeMap<i64, Identity>) {
+        let mut next = self.offsets.start;
+        while let Some((&first, _)) = failed.range(next..).next().filter(|(first, _)| **first < self.offsets.end) {
+            let last = failed.range(..first.saturating_add(PAGE.into())).next_back().map_or(first, |(last, _)| *last);
+            let count = u32::try_from(last - first + 1).unwrap_or(1);
+            let Ok(read) = from_master(&self.queue, first, count).await else { return };
+            next = first.saturating_add(1);
+            for record in &read.records {
+                let (offset, behind) = (record.queue_offset, record.queue_offset.saturating_add(1));
+                if self.offsets.contains(&offset) && failed.get(&offset) == Some(&identity(record, true)) {
+                    self.held.insert(offset..behind);
+                }
+                next = next.max(behind);
+            }
         }
     }
 
@@ -397,7 +415,7 @@ fn not_opened(id: &QueueId) -> RequestError {
     RequestError::new(ErrorCode::Internal, format!("queue {id} is not part of the comparison"))
 }
 
-fn identity(record: &Record, keeps_bodies: bool) -> Identity {
+pub(super) fn identity(record: &Record, keeps_bodies: bool) -> Identity {
     let body = keeps_bodies.then(|| (record.body_crc, record.body.len(), record.property("KEYS")));
     let parts = (record.property("UNIQ_KEY"), born(record), body);
     [0_u8, 1].map(|salt| {

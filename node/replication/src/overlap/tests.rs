@@ -4,7 +4,8 @@ use causeway_test_support::replica::queue;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use super::matching::{Expired, Matching, Scan};
+use super::from_master;
+use super::matching::{Expired, Matching, Scan, identity};
 use crate::memory::{MemoryQueue, Message, message};
 
 fn filled(numbers: impl IntoIterator<Item = u64>) -> MemoryQueue {
@@ -80,6 +81,18 @@ async fn messages_that_have_expired_at_the_primary_do_not_return() {
     matching.scan_mut(false, &queue(0)).unwrap().expired = Some(Expired { born_before, stored_before: i64::MAX });
     matching.run().await.unwrap();
     assert_eq!(held(&matching, false), [(0, 700)], "the last one was delayed, and is new");
+}
+
+#[tokio::test]
+async fn a_dead_letter_holds_its_own_message_and_no_other_at_that_offset() {
+    let before = filled(0..12);
+    let records = from_master(&before, 0, 12).await.unwrap().records;
+    let failed = records.iter().filter(|record| [1, 2, 5, 7, 11].contains(&record.queue_offset));
+    let failed = failed.map(|record| (record.queue_offset, identity(record, true))).collect();
+    let mut matching = opened(&filled((0..7).chain(100..103)), &[filled([])]).await;
+    matching.scan_mut(true, &queue(0)).unwrap().hold_failed(&failed).await;
+    matching.run().await.unwrap();
+    assert_eq!(held(&matching, true), [(1, 3), (5, 6)]);
 }
 
 #[tokio::test]

@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use causeway_core::bus::{ClosedSpan, Reader};
 use causeway_core::error_code::ErrorCode;
-use causeway_core::provenance::Kind;
+use causeway_core::ids::StreamId;
 use causeway_core::state::State;
+use causeway_core::stream::Stream;
 use causeway_core::topic::QueueId;
 use causeway_replication::request_error::RequestError;
-use causeway_replication::stream_rules::key;
-use causeway_replication::transform::past::provenance;
 use causeway_rocketmq::wire::record::Record;
 use causeway_rocketmq::{Client, Queue};
 
-use super::{LetterTopic, Owner, TARGET_PROPERTY, first_unreplayed, is_open};
+use super::{LetterPlace, LetterTopic, Owner, TARGET_PROPERTY, first_unreplayed, is_open};
 
 /// Maximum number of runs of one topic, which take about 10 MB. Beyond it the counts are unknown.
 const MAXIMUM_RUNS: usize = 100_000;
@@ -110,7 +109,15 @@ impl Index {
             Owner::Target(id) => Some((id.to_string().into_bytes(), (owner, reader.as_ref()?))),
             Owner::Stream(_) => None,
         });
-        let reading = Reading { topic, client, view, owners, targets: targets.collect() };
+        let mut streams = BTreeMap::new();
+        for owner in owners.keys() {
+            if let Owner::Stream(id) = owner
+                && let Some(stream) = view.stream_by_id(*id)
+            {
+                streams.extend(stream.extensions.predecessors.keys().chain([id]).map(|writer| (*writer, stream)));
+            }
+        }
+        let reading = Reading { topic, client, view, owners, streams, targets: targets.collect() };
         for queue in &queues {
             let runs: usize = known.values().flat_map(|queue| queue.open.values()).map(Vec::len).sum();
             let room = MAXIMUM_RUNS.saturating_sub(runs);
@@ -148,6 +155,8 @@ struct Reading<'r> {
     client: &'r Client,
     view: &'r State,
     owners: &'r BTreeMap<Owner, Option<Arc<Reader>>>,
+    /// By their own ids, and by those of their predecessors.
+    streams: BTreeMap<StreamId, &'r Stream>,
     /// By the value of [`TARGET_PROPERTY`].
     targets: BTreeMap<Vec<u8>, (&'r Owner, &'r Arc<Reader>)>,
 }
@@ -209,12 +218,10 @@ impl Reading<'_> {
     /// None unless the message is an open dead letter of one of the owners.
     fn letter(&self, queue: &Queue, record: &Record, end: i64) -> Option<(Owner, Run)> {
         let offsets = record.queue_offset..record.queue_offset + 1;
-        if let Some(letter) = provenance(record).filter(|letter| letter.kind == Kind::DeadLetter) {
-            let stream = self.view.stream_by_id(letter.stream.stream)?;
-            let owner = Owner::Stream(stream.id);
-            let is_own = key(self.view, stream) == letter.stream && self.owners.contains_key(&owner);
-            let is_open = offsets.start >= start(self.topic, self.view, &owner, &id_of(queue), end);
-            return (is_own && is_open).then_some((owner, Run { offsets, span: None }));
+        if let Some(letter) = LetterPlace::of(queue, end, record) {
+            let stream = self.streams.get(&letter.writer.stream)?;
+            let is_open = self.topic.is_open_for(self.view, stream, &letter);
+            return is_open.then_some((Owner::Stream(stream.id), Run { offsets, span: None }));
         }
         let (owner, reader) = *self.targets.get(record.property(TARGET_PROPERTY)?)?;
         let span = self.topic.span(queue, record);
