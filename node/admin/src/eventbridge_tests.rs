@@ -1,19 +1,25 @@
 //! Tests of the life cycle of an event streaming, with requests signed like those of the SDKs.
 
+use std::sync::Arc;
+
 use actix_web::App;
 use actix_web::body::to_bytes;
 use actix_web::http::Method;
 use actix_web::middleware::from_fn;
 use actix_web::test::{TestRequest, init_service, try_call_service};
+use causeway_core::bus::{BusCommand, EventSource, EventStreamSpec, Object, ReaderId};
 use causeway_core::command::Command;
+use causeway_core::delivery::ParkedRecord;
+use causeway_core::stream::DesiredState;
 use causeway_core::user::{NamePattern, Role, UserSpec};
+use causeway_test_support::two_streams::with_a_bus;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::{Digest as _, Sha256};
 
 use crate::eventbridge::*;
 use crate::http::guard;
 use crate::server::{access, routes};
-use crate::tests::{Fixture, name};
+use crate::tests::{Fixture, NOW, name};
 
 const SECRET: &str = "test-secret";
 
@@ -145,6 +151,60 @@ async fn a_stream_lives_from_creation_to_removal() {
     ask("DeleteEventStreaming", &[named("mine")]).await;
     let gone = ask("GetEventStreaming", &[named("mine")]).await;
     assert_eq!((gone["Success"].as_bool(), gone["Code"].as_str()), (Some(false), Some("EventStreamingNotExisted")));
+}
+
+#[actix_web::test]
+async fn statuses_count_what_was_not_delivered() {
+    let (fixture, shop) = (Fixture::with_two_streams(), with_a_bus("qingdao"));
+    user(&fixture, "ann", Role::Operator, &[]);
+    let stream = EventStreamSpec {
+        name: name("pipe"),
+        about: Default::default(),
+        source: EventSource::Bus(name("shop")),
+        pattern: "{}".to_owned(),
+        target: shop.catalog.rules.values().next().unwrap().spec.targets[0].clone(),
+        desired: DesiredState::Running,
+        durability: Default::default(),
+        extensions: Default::default(),
+    };
+    fixture.cluster.alter(|state| (state.catalog, state.readers) = (shop.catalog, shop.readers));
+    let put = BusCommand::Put { object: Object::Stream(Arc::new(stream)), expected: None, ends: Default::default() };
+    let outcome = fixture.cluster.apply(Command::Bus(put));
+    assert!(fixture.cluster.view_now().readers.contains_key(&ReaderId::Stream(name("pipe"))), "{outcome:?}");
+    let rule = [("EventBusName", "shop".to_owned()), ("RuleName", "all".to_owned())];
+    let counts = async |action: &str, form: &[(&str, String)], path: &str| {
+        let (_, answer) = asked(&fixture, "ann", action, form).await;
+        assert_eq!(answer["Success"], true, "{action}: {answer}");
+        let count = |member: &str| answer.pointer(&format!("/Data/{path}/{member}")).and_then(Value::as_u64);
+        ["DeadLetters", "Dropped", "Missing", "Parked"].map(count)
+    };
+    let of_readers = async || {
+        [
+            counts("GetRule", &rule, "Targets/0/DetailMap").await,
+            counts("ListTargets", &rule, "Targets/0/DetailMap").await,
+            counts("ListUserDefinedEventSources", &[], "EventSourceList/0/DetailMap").await,
+            counts("GetEventStreaming", &[named("pipe")], "DetailedStatus/Extensions").await,
+        ]
+    };
+    assert_eq!(of_readers().await, [[None; 4]; 4]);
+
+    fixture.cluster.alter(|state| {
+        for (id, reader) in state.readers.iter_mut() {
+            let first = match id {
+                ReaderId::Target { .. } => 10,
+                ReaderId::Source(_) => 20,
+                ReaderId::Stream(_) => 30,
+            };
+            let counts = &mut Arc::make_mut(reader).progress.counts;
+            (counts.dead_letters, counts.dropped, counts.missing) = (first, first + 1, first + 2);
+        }
+        for partition in state.partitions.values_mut() {
+            partition.parked.push(ParkedRecord { offset: 0, reason: String::new(), at: NOW });
+        }
+    });
+    assert_eq!(of_readers().await, [10, 10, 20, 30].map(|first| [Some(first), Some(first + 1), Some(first + 2), None]));
+    let of_stream = counts("GetEventStreaming", &[named("orders")], "DetailedStatus/Extensions").await;
+    assert_eq!(of_stream, [None, None, None, Some(2)]);
 }
 
 #[actix_web::test]

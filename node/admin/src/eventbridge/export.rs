@@ -172,6 +172,8 @@ pub(super) fn needs_somebody(code: Option<ErrorCode>) -> bool {
 /// second.
 pub(super) fn details(condition: &Condition, figures: &StreamFigures) -> Value {
     let milliseconds = figures.lag_seconds.map(|seconds| (seconds * 1_000.0).round());
+    // The other counter begins at 0 with each process, and keeps those that were replayed.
+    let dead_letters = figures.open_dead_letters.unwrap_or(figures.dead_letter_messages);
     without_nulls(json!({
         "DelayTime": milliseconds.map(whole),
         "DiffOffset": figures.lag_messages,
@@ -180,7 +182,7 @@ pub(super) fn details(condition: &Condition, figures: &StreamFigures) -> Value {
             "State": condition.state,
             "Reason": condition.why,
             "Code": condition.code,
-            "DeadLetters": Some(figures.dead_letter_messages).filter(|count| *count > 0),
+            "DeadLetters": Some(dead_letters).filter(|count| *count > 0),
             "Parked": Some(figures.parked_messages).filter(|count| *count > 0),
         },
     }))
@@ -231,6 +233,15 @@ mod tests {
         assert_eq!(value["FilterPattern"], "{}");
         assert_eq!(value["RunOptions"], json!({ "ErrorsTolerance": "NONE", "MaximumTasks": 0 }));
         assert!(!value.to_string().contains("null"));
+    }
+
+    #[test]
+    fn dead_letters_are_the_open_ones_also_after_a_restart_or_a_replay() {
+        let shown = |open_dead_letters, dead_letter_messages| {
+            let figures = StreamFigures { dead_letter_messages, open_dead_letters, ..StreamFigures::default() };
+            details(&condition(RunState::Running, None), &figures)["Extensions"]["DeadLetters"].as_u64()
+        };
+        assert_eq!([shown(Some(3), 0), shown(Some(0), 3), shown(None, 2)], [Some(3), None, Some(2)]);
     }
 
     #[test]
