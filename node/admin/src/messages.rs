@@ -4,7 +4,7 @@ mod consumers;
 mod counterparts;
 mod linked;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
@@ -26,6 +26,7 @@ use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::permission::Permission;
 use crate::http::routing::Route;
+use crate::http::scope::matched;
 use crate::instances::clusters::with_cluster;
 use crate::instances::find;
 use crate::state::AppState;
@@ -65,20 +66,21 @@ struct Visit<'a> {
     view: &'a State,
     instance: InstanceSpec,
     foreign: Option<ForeignEvents>,
+    /// The only topics of a user who is limited to streams, and not to topics.
+    own: Option<BTreeSet<Endpoint>>,
 }
 
 impl<'a> Visit<'a> {
     fn new(site: &'a AppState, who: &'a Identity, view: &'a State, instance: &str) -> Result<Self, Error> {
         let foreign = who.foreign_events(&site.context.cluster.view());
-        Ok(Self { site, who, view, foreign, instance: with_cluster(find(view, instance)?) })
+        let own = who.has_no_topics().then(|| who.topics_of_streams(view));
+        Ok(Self { site, who, view, foreign, own, instance: with_cluster(find(view, instance)?) })
     }
 
-    /// A user who is limited to streams, and not to topics, may read the topics of these streams.
     fn may_read(&self, topic: &str) -> bool {
-        let mut ends = self.view.streams.values().flat_map(|stream| [&stream.spec.source, &stream.spec.target]);
         self.who.includes_topic(&self.instance, topic)
             && !self.is_foreign(&self.instance.name, topic)
-            && (!self.who.has_no_topics() || ends.any(|end| end.instance == self.instance.name && end.topic == topic))
+            && self.own.as_ref().is_none_or(|own| own.contains(&matched(&self.instance, topic)))
     }
 
     fn is_foreign(&self, instance: &Name, topic: &str) -> bool {

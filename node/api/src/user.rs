@@ -18,8 +18,9 @@ pub struct PutUser {
     /// Names of the streams that the role holds for, with `*` for anything: then for nothing else. All when left out.
     #[serde(default)]
     pub streams: Vec<NamePattern>,
-    /// Topics that the user may copy, read and write, as `payments*` or `INSTANCE/payments*`. Left out: all of a new
-    /// user, and those of before of a changed one; `[]` for all.
+    /// Topics that the user may copy, read and write, as `payments*` or `INSTANCE/payments*`. A change that leaves
+    /// them out keeps them. With none, a user with `streams` has their topics and topics with such names, and any
+    /// other user has all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<TopicPattern>>,
     /// Names of the buses, event streams, connections, destinations and secrets that the user owns. With any, the user
@@ -50,7 +51,7 @@ pub struct UserView {
     pub role: Role,
     /// With which streams; empty for everything.
     pub streams: Vec<NamePattern>,
-    /// With which topics; all when left out.
+    /// With which topics. When left out: those of `streams` and topics with such names, or else all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<TopicPattern>,
     /// Names of the buses that the user owns.

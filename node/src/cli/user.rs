@@ -3,6 +3,7 @@
 use causeway_api::user::{Assume, IdentityView, NewAccessKey, NewToken, PutUser, TemporaryCredentials, UserView};
 use causeway_core::format::time;
 use causeway_core::name::Name;
+use causeway_core::user::TopicPattern;
 use serde_json::{Value, json};
 
 use crate::cli::Session;
@@ -57,6 +58,9 @@ pub fn execute(session: &mut Session, command: UserCommand) -> Result<Exit, Fail
                 ));
             }
             let streams = if all_streams || !streams.is_empty() { streams } else { user.streams };
+            // Without any, a user with streams has only their topics.
+            let topics =
+                if all_topics && !streams.is_empty() { Vec::from_iter(TopicPattern::new("*")) } else { topics };
             let topics = Some(topics).filter(|topics| all_topics || !topics.is_empty());
             let body = PutUser {
                 name: name.clone(),
@@ -138,6 +142,7 @@ fn list(session: &mut Session) -> Result<Exit, Failure> {
         let user: UserView = session.api.read(item)?;
         let (no_streams, no_topics) = match (user.buses.is_empty(), user.topics.is_empty()) {
             (false, _) if user.streams.is_empty() => ("none", listed(&user.buses, "")),
+            (_, true) if !user.streams.is_empty() => ("", "those of its streams".to_owned()),
             (_, true) => ("everything", "all".to_owned()),
             (_, false) => ("all", String::new()),
         };

@@ -100,7 +100,7 @@ async function edit(name) {
         label: t("Only these topics"),
         kind: "list",
         example: "orders*",
-        hint: t("Leave it empty for all."),
+        hint: t("* for all. If it is empty, a user with streams has their topics and topics with such names."),
       },
       {
         path: "buses",

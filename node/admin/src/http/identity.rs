@@ -26,6 +26,7 @@ use crate::http::answer::{Error, RequestFault};
 use crate::http::scope::{Scope, letters_of_link, matched, topics_of_link};
 
 pub(crate) mod events;
+pub(crate) mod own_topics;
 mod team;
 
 /// Authenticated user of a request.
@@ -184,7 +185,10 @@ impl Identity {
         let named = Vec::from_iter(named);
         self.expect_matching_topics(view, named.iter().copied())?;
         let end = |(at, topic): (&str, &str)| Some(Endpoint { instance: Name::new(at).ok()?, topic: topic.to_owned() });
-        self.expect_own_events(view, &Vec::from_iter(named.into_iter().filter_map(end)))
+        let ends = Vec::from_iter(named.into_iter().filter_map(end));
+        self.expect_own_events(view, &ends)?;
+        let shown = |end: &Endpoint| Some(matched(&view.instances.get(&end.instance)?.spec, &end.topic));
+        self.expect_own_topics(view, ends.iter().filter(|end| !end.topic.is_empty()).filter_map(shown))
     }
 
     /// Checks only the patterns, which is enough for putting events.

@@ -55,7 +55,7 @@ impl Scope {
 
 /// Topic of an instance as patterns match it. Topics in which brokers and links keep messages of all others, such as
 /// delayed ones, count as every topic.
-pub(super) fn matched(instance: &InstanceSpec, topic: &str) -> Endpoint {
+pub(crate) fn matched(instance: &InstanceSpec, topic: &str) -> Endpoint {
     let is_shared = topic_name::is_system(topic);
     let topic = if is_shared { EVERY_TOPIC.to_owned() } else { namespace::bare(instance, topic) };
     Endpoint { instance: instance.name.clone(), topic }

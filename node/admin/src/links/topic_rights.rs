@@ -14,6 +14,7 @@ use causeway_core::topic::Endpoint;
 use crate::http::answer::Error;
 use crate::http::identity::Identity;
 use crate::http::identity::events::LIMITED_LINKS_SINCE;
+use crate::http::identity::own_topics::selects_no_more;
 use crate::http::scope::{letters_of_link, topics_of_link};
 
 /// Notes in a new or changed link who chose its topics, if that user is limited. Then gives it the defaults that it may
@@ -42,14 +43,6 @@ pub(crate) fn with_origin(who: &Identity, view: &State, before: Option<&LinkSpec
     view.with_defaults(wanted)
 }
 
-/// True if a changed link can only select topics that it selected before.
-fn selects_no_more(before: &LinkSpec, after: &LinkSpec) -> bool {
-    let (before, after) = (before.as_chosen(), after.as_chosen());
-    before.topics.covers(&after.topics)
-        && before.dead_letters.covers(&after.dead_letters)
-        && (before.delayed || !after.delayed)
-}
-
 /// Checks that a user may close the topics of a link, open them, and change who may send to them.
 ///
 /// # Errors
@@ -72,13 +65,14 @@ mod tests {
     use actix_web::http::Method;
     use causeway_core::command::Command;
     use causeway_core::link::FoundTopic;
+    use causeway_core::stream::StreamSpec;
     use causeway_core::user::{NamePattern, Role, TopicPattern, UserSpec};
     use serde_json::{Value, json};
 
     use super::*;
     use crate::http::auth::token_hash;
     use crate::server::router_tests::{Ask, run};
-    use crate::tests::{Fixture, name};
+    use crate::tests::{Fixture, name, orders};
 
     const OPERATIONS: [(&str, &str); 8] = [
         (":switchover?to=hohhot&dry_run=true", ""),
@@ -134,9 +128,55 @@ mod tests {
         codes
     }
 
+    /// Creates a stream from qingdao to hohhot, as an administrator would.
+    fn give_stream(fixture: &Fixture, stream: &str, [source, target]: [&str; 2]) {
+        let end = |instance: &str, topic: &str| Endpoint { instance: name(instance), topic: topic.to_owned() };
+        let (source, target) = (end("qingdao", source), end("hohhot", target));
+        fixture.cluster.apply(Command::create_stream(StreamSpec {
+            name: name(stream),
+            source,
+            target,
+            ..orders().spec
+        }));
+    }
+
+    #[actix_web::test]
+    async fn a_user_without_topics_reaches_only_those_of_its_streams_and_their_namesakes() {
+        let stream = |source: &str, target: &str| {
+            let (source, target) =
+                (json!({ "instance": "qingdao", "topic": source }), json!({ "instance": "hohhot", "topic": target }));
+            json!({ "name": "pay-new", "source": source, "target": target })
+        };
+        let link = |topic: &str| {
+            let topics = json!({ "include": [topic] });
+            json!({ "name": "pay-new", "source": "qingdao", "target": "hohhot", "topics": topics })
+        };
+        let preview = |topic: &str| json!({ "source": { "instance": "qingdao", "topic": topic } });
+        for (path, body, is_refused) in [
+            ("/v1/streams", stream("pay-eu", "pay-eu"), false),
+            ("/v1/streams", stream("invoices", "pay-copy"), false),
+            ("/v1/streams", stream("salaries", "pay-copy"), true),
+            ("/v1/streams", stream("pay-eu", "salaries"), true),
+            ("/v1/streams:preview", preview("salaries"), true),
+            ("/v1/streams:preview", preview("SCHEDULE_TOPIC_XXXX"), true),
+            ("/v1/instances/qingdao:test?topic=salaries&round_trip=true", json!({}), true),
+            ("/v1/links", link("salaries"), true),
+            ("/v1/links", link("*"), true),
+        ] {
+            let limited = fixture("pay-*", &[]);
+            give_stream(&limited, "pay-in", ["invoices", "pay-in"]);
+            let (status, answer) = ask(&limited, Method::POST, path, body.clone(), &[]).await;
+            assert_eq!(status, if is_refused { 403 } else { 201 }, "{body}: {answer}");
+        }
+        let with_all = fixture("pay-*", &["*"]);
+        assert_eq!(ask(&with_all, Method::POST, "/v1/streams", stream("salaries", "pay-copy"), &[]).await.0, 201);
+    }
+
     #[actix_web::test]
     async fn who_makes_a_link_gets_no_rights_over_its_topics() {
         let fixture = fixture("pay-*", &[]);
+        give_stream(&fixture, "pay-in", ["invoices", "pay-in"]);
+        give_stream(&fixture, "pay-out", ["pay-out", "invoices"]);
         assert_eq!(operated(&fixture, "pay-theirs", "invoices").await, ["CWY-0207"; OPERATIONS.len()]);
         assert!(fixture.cluster.view_now().links.values().all(|link| link.operation.is_none()));
         // Nothing answers at the instances of the fixture.
@@ -150,13 +190,13 @@ mod tests {
         let allowed = errors(&fixture, "dr").await;
         assert!(!allowed.contains(&"CWY-0207".to_owned()), "{allowed:?}");
         // Fewer topics need no new rights, more of them do.
-        for (exclude, expected) in [(json!(["*-test", "stock"]), false), (json!([]), true)] {
+        for (exclude, expected) in [(json!(["*-test", "stock"]), 200), (json!([]), 403)] {
             let version = fixture.cluster.view_now().links[&name("dr")].version.to_string();
             let link =
                 json!({ "name": "dr", "source": "qingdao", "target": "hohhot", "topics": { "exclude": exclude } });
             let (status, answer) = ask(&fixture, Method::PUT, "/v1/links/dr", link, &[("If-Match", &version)]).await;
-            assert_eq!(status, 200, "{answer}");
-            assert_eq!(errors(&fixture, "dr").await.contains(&"CWY-0207".to_owned()), expected, "{exclude}");
+            assert_eq!(status, expected, "{answer}");
+            assert!(!errors(&fixture, "dr").await.contains(&"CWY-0207".to_owned()), "{exclude}");
         }
     }
 

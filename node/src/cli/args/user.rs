@@ -33,6 +33,8 @@ pub enum UserCommand {
         #[arg(long, value_name = "PATTERN")]
         buses: Vec<NamePattern>,
         /// Limit the user to these topics, as 'pay*' or 'INSTANCE/pay*' (repeatable)
+        ///
+        /// Default with --streams: the topics of those streams, and topics with such names.
         #[arg(long, value_name = "PATTERN")]
         topics: Vec<TopicPattern>,
         /// Options of every change.

@@ -126,8 +126,8 @@ fn users_are_copied_only_on_request_and_passwords_appear_nowhere() {
     }
 }
 
-/// A team that is limited to its streams links the orders of another team: it cannot close them, nor keep users from
-/// sending them. With topics of its own, it cannot even read them.
+/// A team that is limited to its streams cannot link or read the orders of another team. A link that it made with
+/// wider rights is out of its reach once it loses them.
 fn expect_safe_from_another_team(fixture: &mut Fixture) {
     let admin = fixture.node.token().to_owned();
     fixture.run(&["user", "create", "payments", "--role", "operator", "--streams", "payments-*"]);
@@ -140,10 +140,16 @@ fn expect_safe_from_another_team(fixture: &mut Fixture) {
 
     fixture.node.set_token(limited);
     let names = ["--include", SOURCE, "--prefix", "payments-"];
-    fixture.run(&[&["link", "create", "payments-dr", "--from", "source", "--to", "target"], &names[..]].concat());
+    let create = [&["link", "create", "payments-dr", "--from", "source", "--to", "target"], &names[..]].concat();
+    refused(fixture, &create, "may only use the topics of its streams");
+    refused(fixture, &["stream", "preview", "--from", "source/orders"], "not source/orders");
+
+    fixture.node.set_token(&admin);
+    fixture.run(&["user", "update", "payments", "--all-topics"]);
+    fixture.node.set_token(limited);
+    fixture.run(&create);
     wait(&fixture.node, "/v1/links/payments-dr", "its stream", |link| link["figures"]["streams"] == 1);
     let switchover = ["link", "switchover", "payments-dr", "--to", "target", "--fence-users", "shop", "--no-wait"];
-    refused(fixture, &switchover, "no rights over the topics");
 
     fixture.node.set_token(&admin);
     fixture.run(&["user", "update", "payments", "--topics", "payments*"]);

@@ -44,6 +44,7 @@ impl Identity {
     }
 
     /// Rejects a link that newly names such a topic, or copies one in a new way. Wider patterns leave them out.
+    /// Also keeps a user who was given no topics to those of the user's streams.
     pub(crate) fn expect_link_events(
         &self,
         whole: &State,
@@ -54,6 +55,7 @@ impl Identity {
         let named = |link: &LinkSpec| [topics_of_link(link), letters_of_link(whole, link)].concat();
         let known = before.map(named).unwrap_or_default();
         self.expect_own_events(whole, named(link).iter().filter(|end| !known.contains(end)))?;
+        self.expect_own_link_topics(whole, before, link)?;
         let is_new = |topic: &str| {
             before.is_none_or(|before| !before.selects(topic) || before.options_for(topic) != link.options_for(topic))
         };
