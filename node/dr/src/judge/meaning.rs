@@ -48,6 +48,7 @@ impl Kind {
             Self::StandbyRisks => "the check of the standby has warnings",
             Self::StandbyEmpty => "the standby has no topics yet",
             Self::UsersRefused => "the standby would refuse users",
+            Self::LightQueuesOff => "the standby fills no light queues",
             Self::SettingsDiffer => "settings differ at the standby",
             Self::OrderDiffers => "orderTopicConf differs at the standby",
             Self::ElectionsUndoMoves => "a DLedger election can undo the move",

@@ -6,16 +6,20 @@ use causeway_rocketmq::Release;
 
 use super::{Finding, Private, any};
 use crate::observe::{Facts, InstanceFacts};
+use crate::settings::topics::LIGHT_QUEUES;
 
 pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let InstanceFacts { silent_at_standby, proof, settings, users, .. } = &facts.instances;
     let unproven = proof.known().into_iter().flat_map(|proof| proof.away.keys());
     let away: BTreeSet<String> = silent_at_standby.known().into_iter().flatten().chain(unproven).cloned().collect();
+    let (light_queues, differences): (Vec<_>, Vec<_>) =
+        settings.known().into_iter().flatten().cloned().partition(|found| found.setting.name == LIGHT_QUEUES);
     let mut found = vec![
         silent_at_standby.failure().cloned().map(Finding::StandbyAway),
         any(away, Finding::StandbyBrokersAway),
         proof.failure().cloned().map(Finding::StandbyUnknown),
-        any(settings.known().into_iter().flatten().cloned(), Finding::SettingsDiffer),
+        (!light_queues.is_empty()).then_some(Finding::LightQueuesOff),
+        any(differences, Finding::SettingsDiffer),
         settings.failure().cloned().map(Finding::SettingsUnknown),
         users.failure().cloned().map(Finding::UsersUnknown),
     ];

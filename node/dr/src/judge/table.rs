@@ -158,6 +158,7 @@ table! {
     }
     Settings {
         [refuse  force   warn    warn    -     ] UsersRefused(Private)
+        [refuse  force   warn    warn    -     ] LightQueuesOff
         [warn    warn    warn    warn    -     ] SettingsDiffer(Vec<Difference>)
         [warn    warn    warn    warn    -     ] OrderDiffers(Vec<String>)
         [warn    warn    warn    warn    -     ] ElectionsUndoMoves(Vec<Name>)

@@ -169,6 +169,9 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         }),
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_standby = Unknown(away())),
         ("copies_unknown: warn warn warn warn -", |it| it.instances.lost_at_primary = Unknown(away())),
+        ("light_queues_off: refuse force warn warn -", |it| {
+            it.instances.settings = Known(Vec::from_iter(crate::settings::topics::light_queues(&[true], &[false])));
+        }),
         ("order_differs: warn warn warn warn -", |it| {
             edit(&mut it.instances.primary).hazards.ordered_queues.insert("refunds".to_owned(), vec![2..4, 0..2]);
         }),

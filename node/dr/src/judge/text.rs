@@ -132,6 +132,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
                 users(names)
             )
         }
+        LightQueuesOff => format!("consumers of light queues would get nothing at {to}: only {from} fills them"),
         SettingsDiffer(differences) => {
             listed(differences.iter().map(|Difference { setting, at_primary, at_standby, why, .. }| {
                 if at_standby == NOT_NAMED {
@@ -341,6 +342,7 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
              write permission from them"
         ),
 
+        LightQueuesOff => "set enableLmq=true and enableMultiDispatch=true at the brokers of the standby".to_owned(),
         OrderDiffers(_) => "set the same at both instances: mqadmin updateOrderConf".to_owned(),
         ElectionsUndoMoves(_) => format!("check the topics after each move: causeway link readiness {name}"),
         ReplicasHideMessages(_) => "empty it before it leads: see the guide \"When something stops\"".to_owned(),

@@ -211,10 +211,13 @@ pub(super) fn refused_type(topic: &str, primary: &[TopicSettings]) -> Option<Dif
     })
 }
 
+/// Name of the difference that [`light_queues`] reports.
+pub(crate) const LIGHT_QUEUES: &str = "enableMultiDispatch";
+
 /// Reports that a broker of the primary fills light queues, and one of the standby does not.
-pub(super) fn light_queues(primary: &[bool], standby: &[bool]) -> Option<Difference> {
+pub(crate) fn light_queues(primary: &[bool], standby: &[bool]) -> Option<Difference> {
     (primary.contains(&true) && standby.contains(&false)).then(|| Difference {
-        setting: Setting { kind: Kind::Topic, of: "*".to_owned(), name: "enableMultiDispatch".to_owned() },
+        setting: Setting { kind: Kind::Topic, of: "*".to_owned(), name: LIGHT_QUEUES.to_owned() },
         at_primary: true.to_string(),
         at_standby: false.to_string(),
         why: "consumers of light queues get nothing".to_owned(),
