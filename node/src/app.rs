@@ -20,6 +20,7 @@ mod assembly;
 mod background;
 mod begin;
 pub mod enroll;
+mod file_instances;
 mod first_start;
 pub(crate) mod lease_renewer;
 mod leaving;

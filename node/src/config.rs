@@ -72,7 +72,7 @@ pub struct NodeConfig {
     /// None unless the node is a name server for applications.
     pub name_server: Option<NameServerSettings>,
     pub log: LogSection,
-    /// Instances to register at start if none of the same name exists.
+    /// Instances that a start registers, or changes after an edit.
     pub instances: Vec<InstanceConfig>,
 }
 

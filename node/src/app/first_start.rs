@@ -18,7 +18,7 @@ use causeway_runtime::debounce::Debounce;
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
-use crate::app::{Error, admin_token, random};
+use crate::app::{Error, admin_token, file_instances, random};
 use crate::config::{ClusterSection, InstanceConfig, NodeConfig, NodeSection};
 
 /// Name of the token that a new cluster gets.
@@ -69,6 +69,7 @@ pub(super) async fn introduce(cluster: &Group, config: &NodeConfig, time_limit: 
     for instance in &config.instances {
         register(cluster, instance, time_limit).await?;
     }
+    file_instances::follow(cluster, config, time_limit).await;
     Ok(())
 }
 
@@ -121,7 +122,7 @@ async fn register(cluster: &Group, instance: &InstanceConfig, time_limit: Option
 
 /// Reason why a proposal failed.
 #[derive(Debug)]
-enum Proposal {
+pub(super) enum Proposal {
     Refused(&'static str, Refusal),
     Failed { error: causeway_cluster::Error, why: String },
 }
@@ -138,7 +139,7 @@ impl From<Proposal> for Error {
     }
 }
 
-async fn agree(
+pub(super) async fn agree(
     cluster: &Group,
     action: &'static str,
     command: Command,

@@ -48,8 +48,9 @@ fn instances(out: &mut String) {
     comment(
         out,
         "",
-        "Instances that the node registers when it starts, where none of that name exists. A registered one is changed \
-         through the API only. Repeat the table for each; causeway check-config connects to all of them.",
+        "Instances that the node registers when it starts, where none of that name exists. A later start applies edits, \
+         unless the cluster has changed the same setting. \
+         Repeat the table for each; causeway check-config connects to all of them.",
     );
     line(out, format_args!("#[[{INSTANCES}]]"));
     for key in keys::of_instance() {
