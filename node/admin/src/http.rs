@@ -4,6 +4,7 @@ pub mod answer;
 pub mod auth;
 pub mod body;
 pub(crate) mod cookies;
+pub(crate) mod generation;
 pub mod guard;
 pub mod identity;
 pub(crate) mod language;

@@ -30,6 +30,7 @@ use crate::http::auth;
 use crate::http::auth::{draw_token, token_hash};
 use crate::http::body::{read_json, read_query};
 use crate::http::cookies::no_random_bytes;
+use crate::http::generation;
 use crate::http::identity::Identity;
 use crate::http::paging;
 use crate::http::permission::Permission;
@@ -108,6 +109,7 @@ async fn assume(site: Data<AppState>, identity: Identity, request: HttpRequest, 
         access_key: id.clone(),
         secret: String::clone(&secret),
         expires_at: Timestamp(clock::now().0.saturating_add(milliseconds)),
+        generation: Some(generation::of(&site.context.cluster.view())),
     };
     let committed = site.context.cluster.view().sealing_key;
     let security_token = session.to_token(&site.context.secrets, committed).map_err(|error| {

@@ -170,10 +170,11 @@ fn other_name(directory: &Path, name: &Name) -> Option<(NodeId, Name)> {
 }
 
 /// Restores a backup into an empty data directory. The node becomes the only one of a cluster that starts anew.
+/// Also returns the names of all who have a token or an access key in it.
 ///
 /// # Errors
 /// [`Error`]; nothing was changed.
-pub fn restore(config: &NodeConfig, backup: &Path) -> Result<Enrolled, Error> {
+pub fn restore(config: &NodeConfig, backup: &Path) -> Result<(Enrolled, Vec<Name>), Error> {
     let directory = &config.node.data_directory;
     match join::directory_state(directory)? {
         DirectoryState::Empty => {}
@@ -183,8 +184,12 @@ pub fn restore(config: &NodeConfig, backup: &Path) -> Result<Enrolled, Error> {
         }
     }
     let bytes = read_backup(backup).map_err(|reason| Error::Backup { path: backup.to_owned(), reason })?;
-    let restored = causeway_cluster::restore::restore(directory, &causeway_cluster::restore::read(&bytes, backup)?)?;
-    Ok(Enrolled { node: restored.node, cluster: Some(restored.cluster), already: false })
+    let held = causeway_cluster::restore::read(&bytes, backup)?;
+    let (state, _) = causeway_cluster::restore::verify(&held)?;
+    let restored = causeway_cluster::restore::restore(directory, &held)?;
+    let users = state.users.values().filter(|user| user.token.is_some() || !user.access_keys.is_empty());
+    let holders = state.tokens.keys().chain(users.map(|user| &user.spec.name)).cloned().collect();
+    Ok((Enrolled { node: restored.node, cluster: Some(restored.cluster), already: false }, holders))
 }
 
 /// Starts a cluster anew from the data of a stopped node, which becomes its only node. The original data is kept in a

@@ -65,7 +65,7 @@ pub fn rejoin(peer: &str, token_file: Option<&Path>, path: Option<&Path>, screen
 /// Starts a cluster anew from a backup.
 pub fn restore(file: &Path, path: Option<&Path>, screen: &mut Screen) -> Exit {
     with_config(path, screen, |config, screen| {
-        let enrolled = enroll::restore(config, file).map_err(failed)?;
+        let (enrolled, holders) = enroll::restore(config, file).map_err(failed)?;
         if !config.node.data_directory.join(KEY_FILE).exists() {
             screen.line(format!(
                 "  note   copy {KEY_FILE} of a node of the old cluster into {} first, or give sealed secrets again",
@@ -73,6 +73,15 @@ pub fn restore(file: &Path, path: Option<&Path>, screen: &mut Screen) -> Exit {
             ));
         }
         begins_anew(config, enrolled, path, screen);
+        let holders = Vec::from_iter(holders.iter().map(ToString::to_string)).join(", ");
+        screen.line(format!(
+            "  note   sessions and temporary credentials have ended; tokens and access keys are those of the backup: \
+             {holders}"
+        ));
+        screen.line(
+            "  then   revoke again what was revoked since the backup: causeway user token, user key delete, user \
+             delete, token reset",
+        );
         Ok(())
     })
 }

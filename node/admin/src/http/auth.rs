@@ -184,7 +184,7 @@ impl Credentials {
     pub(crate) fn identity(&self, state: &State, secrets: &SecretStore) -> Option<Identity> {
         match self {
             Self::Token(token) => owner(state, secrets, token),
-            Self::Session(session) if session.expires_at <= clock::now() => None,
+            Self::Session(session) if session.expires_at <= clock::now() || !session.is_current(state) => None,
             Self::Session(session) => match &session.proof {
                 Proof::Token(hash) => owner_of(state, hash),
                 Proof::Temporary(token) => owner(state, secrets, token),

@@ -22,6 +22,7 @@ use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
+use super::generation;
 use super::reverse_proxy::is_secure;
 use crate::http::answer::Error;
 
@@ -47,8 +48,15 @@ pub(crate) struct BrowserSession {
 }
 
 impl BrowserSession {
-    pub(crate) fn new(proof: Proof, lifetime: Duration, now: Timestamp) -> Result<Self, Error> {
-        Ok(Self { proof, key: random_text()?, expires_at: later(now, lifetime) })
+    pub(crate) fn new(proof: Proof, lifetime: Duration, now: Timestamp, state: &State) -> Result<Self, Error> {
+        // Part of the key, because nodes of earlier releases refuse a cookie with a further field.
+        let key = format!("{}.{}", random_text()?, generation::of(state));
+        Ok(Self { proof, key, expires_at: later(now, lifetime) })
+    }
+
+    /// False once the cluster was restored.
+    pub(crate) fn is_current(&self, state: &State) -> bool {
+        generation::is_current(state, self.key.split_once('.').and_then(|(_, number)| number.parse().ok()))
     }
 
     pub(crate) fn id(&self) -> SessionId {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::http::auth::owner_of;
+use crate::http::generation;
 use crate::http::identity::Identity;
 use crate::http::scope::Scope;
 
@@ -37,6 +38,9 @@ pub struct Session {
     /// Secret of the access key.
     pub secret: String,
     pub expires_at: Timestamp,
+    /// Ends the credentials at a restore. None in those of earlier releases.
+    #[serde(default)]
+    pub generation: Option<u64>,
 }
 
 impl Drop for Session {
@@ -63,9 +67,13 @@ impl Session {
         (now < session.expires_at).then_some(session)
     }
 
-    /// Identity that the credentials grant. None if the token that they were made with is no longer valid.
+    /// Identity that the credentials grant. None if the token that they were made with is no longer valid, or the
+    /// cluster was restored since.
     #[must_use]
     pub fn identity(&self, state: &State) -> Option<Identity> {
+        if !generation::is_current(state, self.generation) {
+            return None;
+        }
         let scope = Scope { streams: self.streams.clone(), topics: self.topics.clone(), ..Scope::default() };
         let mut identity = owner_of(state, &self.made_with)?.narrowed(self.role, scope);
         identity.is_temporary = true;
@@ -91,6 +99,7 @@ mod tests {
             access_key: "STS.x".to_owned(),
             secret: "very secret".to_owned(),
             expires_at: Timestamp(1000),
+            generation: None,
         }
     }
 

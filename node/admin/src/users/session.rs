@@ -55,8 +55,8 @@ pub(super) fn begin(
     proof: Proof,
 ) -> Result<((HeaderName, String), String), Error> {
     let lifetime = site.context.console.session;
-    let session = BrowserSession::new(proof, lifetime, clock::now())?;
     let view = site.context.cluster.view();
+    let session = BrowserSession::new(proof, lifetime, clock::now(), &view)?;
     let cookie = Cookie::SESSION.set(request, (&view, &site.context.secrets), &session, lifetime)?;
     tracing::info!(user = %who.user, address = %address_of(request), "a user signed in to the console");
     Ok((cookie, session.key))

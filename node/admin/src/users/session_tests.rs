@@ -78,7 +78,8 @@ async fn a_session_that_was_signed_out_is_refused_by_other_nodes() {
 async fn sign_outs_and_records_wait_for_a_majority_and_for_the_upgrade() {
     let fixture = Fixture::with_two_streams();
     let (site, admin) = (AppState::new(fixture.context()), Identity::administrator(name("admin")));
-    let session = BrowserSession::new(Proof::Token(token_hash(TOKEN)), Duration::from_secs(600), clock::now()).unwrap();
+    let (proof, view) = (Proof::Token(token_hash(TOKEN)), fixture.cluster.view_now());
+    let session = BrowserSession::new(proof, Duration::from_secs(600), clock::now(), &view).unwrap();
     let accepts = |site: &AppState| site.identity(&Credentials::Session(session.clone())).is_some();
     let both_accept = || (accepts(&site), accepts(&AppState::new(fixture.context())));
     let why = "no leader".to_owned();
@@ -144,4 +145,27 @@ fn a_session_expires() {
         site.identity(&Credentials::Session(session)).is_some()
     };
     assert!(is_valid(Timestamp(i64::MAX)) && !is_valid(Timestamp(1)));
+}
+
+#[actix_web::test]
+async fn sessions_and_temporary_credentials_end_with_a_restore_and_not_with_a_join() {
+    let fixture = Fixture::with_two_streams();
+    let accepted = async |(cookie, key): &(String, String), bearer: &str| {
+        let session = [NO_TOKEN, ("Cookie", cookie.as_str()), ("Causeway-Session", key.as_str())];
+        let temporary = [("Authorization", bearer)];
+        let asks = [&session[..], &temporary[..]].map(|headers| Ask(Method::GET, "/v1/identity", None, headers));
+        statuses(&fixture, asks.into()).await
+    };
+    let issue = async || {
+        let ask = Ask(Method::POST, "/v1/identity:assume", Some(json!({})), &[]);
+        let (.., made) = run(&fixture, vec![ask]).await.remove(0);
+        (signed_in(&fixture, TOKEN).await, format!("Bearer {}", made["security_token"].as_str().unwrap()))
+    };
+    let (session, bearer) = issue().await;
+    fixture.cluster.alter(|state| state.highest_node.0 += 1);
+    assert_eq!(accepted(&session, &bearer).await, [200, 200]);
+    fixture.cluster.alter(|state| _ = state.reset_for_restore(0, clock::now()));
+    assert_eq!(accepted(&session, &bearer).await, [401, 401]);
+    let (session, bearer) = issue().await;
+    assert_eq!(accepted(&session, &bearer).await, [200, 200]);
 }

@@ -238,6 +238,8 @@ fn restore_and_upgrade(release: &Release) {
     let (backup, config) = (release.path("backup"), node.config());
     fs::create_dir(node.data()).unwrap();
     fs::copy(release.path("data/secret.key"), node.data().join("secret.key")).unwrap();
-    succeeded(&node.command(&["cluster", "restore", backup.to_str().unwrap(), "--config", config.to_str().unwrap()]));
+    let restore = ["cluster", "restore", backup.to_str().unwrap(), "--config", config.to_str().unwrap()];
+    let printed = succeeded(&node.command(&restore));
+    assert!(printed.contains("those of the backup: admin"), "{printed}");
     release.upgrade(node);
 }
