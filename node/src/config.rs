@@ -92,14 +92,6 @@ pub struct NodeSection {
     pub admin_token_file: Option<PathBuf>,
 }
 
-impl NodeSection {
-    /// Limits a store to the locations and credential providers that this node allows.
-    #[must_use]
-    pub fn limited(&self, secrets: SecretStore) -> SecretStore {
-        secrets.looking_in(self.secret_places.clone()).asking(self.credential_providers.clone())
-    }
-}
-
 /// Connections between this node and other nodes of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterSection {
@@ -185,6 +177,28 @@ pub struct Loaded {
 }
 
 impl NodeConfig {
+    /// Limits a store to the locations and credential providers that this node allows, and guards its own.
+    #[must_use]
+    pub fn limited(&self, secrets: SecretStore) -> SecretStore {
+        let Self { node, cluster, http, console, otlp, name_server, .. } = self;
+        let paths = [
+            Some(&node.data_directory),
+            node.admin_token_file.as_ref(),
+            cluster.as_ref().and_then(|cluster| cluster.tls.as_ref()).map(|tls| &tls.key_file),
+            http.tls.as_ref().map(|tls| &tls.key_file),
+            name_server.as_ref().and_then(|server| server.certificate.as_ref()).map(|files| &files.key),
+        ];
+        let own = [
+            otlp.credential.as_ref(),
+            console.prometheus.as_ref().and_then(|prometheus| prometheus.credential.as_ref()),
+            console.oidc.as_ref().and_then(|oidc| oidc.client_secret.as_ref()),
+        ];
+        secrets
+            .looking_in(node.secret_places.clone())
+            .asking(node.credential_providers.clone())
+            .guarding(paths.into_iter().flatten(), own.into_iter().flatten())
+    }
+
     /// The defaults with this data directory, for the sandbox and tests.
     ///
     /// # Errors
@@ -250,6 +264,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn by_default_no_secret_is_read_from_the_data_directory() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let config = NodeConfig::with_data_directory(&folder.path().join("data")).expect("defaults are valid");
+        let secrets = config.limited(SecretStore::without_key_file().expect("a store"));
+        let file =
+            |name| causeway_core::instance::SecretReference::File(folder.path().join(name).display().to_string());
+        assert!(secrets.check_place(&file("data/secret.key")).is_err() && secrets.check_place(&file("qd")).is_ok());
+    }
 
     #[test]
     fn the_example_is_the_defaults() {

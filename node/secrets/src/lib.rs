@@ -8,6 +8,7 @@
 //! Secrets never appear in messages, log lines or `Debug`, and are only held in memory that is overwritten on drop.
 
 mod key_file;
+mod own;
 mod places;
 mod provider;
 mod reference;
@@ -28,6 +29,7 @@ use causeway_core::ids::SealingKeyId;
 use causeway_core::instance::SecretReference;
 use zeroize::Zeroizing;
 
+use crate::own::OwnPlaces;
 pub use crate::places::{AllowedPlaces, InvalidPlace};
 pub use crate::provider::{Found, InvalidProviders, Providers};
 pub use crate::reference::{InvalidProvider, InvalidReference, parse_provider, parse_reference};
@@ -61,6 +63,9 @@ pub enum Error {
         "{0} is no place that this node reads secrets of instances from; node.secret_places in its configuration names them"
     )]
     Elsewhere(String),
+    /// Move the secret, or name its place in the node's configuration.
+    #[error("{0} belongs to the node itself; keep the secret elsewhere, or name its place in node.secret_places")]
+    OfNode(String),
     /// Add the program or address to the node's configuration, or use another source of credentials.
     #[error(
         "{0} is nobody whom this node asks for credentials of instances; node.credential_providers in its configuration \
@@ -127,6 +132,7 @@ pub struct SecretStore {
     /// `None` if the keys are only held in memory.
     path: Option<PathBuf>,
     places: AllowedPlaces,
+    own: OwnPlaces,
     providers: Providers,
 }
 
@@ -156,7 +162,8 @@ impl SecretStore {
     }
 
     fn with(ring: Ring, path: Option<PathBuf>) -> Self {
-        Self { ring: RwLock::new(ring), path, places: AllowedPlaces::default(), providers: Providers::default() }
+        let (places, own, providers) = Default::default();
+        Self { ring: RwLock::new(ring), path, places, own, providers }
     }
 
     /// Restricts the places in which secrets are looked up.
@@ -253,6 +260,10 @@ impl SecretStore {
     /// Like [`Self::reveal`], for texts that may have several lines.
     fn reveal_text(&self, reference: &SecretReference) -> Result<Zeroizing<String>, Error> {
         self.check_place(reference)?;
+        self.read(reference)
+    }
+
+    fn read(&self, reference: &SecretReference) -> Result<Zeroizing<String>, Error> {
         let text = match reference {
             SecretReference::Environment(name) => from_environment(name, std::env::var(name)),
             SecretReference::File(path) => from_file(Path::new(path)),
@@ -264,8 +275,13 @@ impl SecretStore {
     /// Rejects a place that this node may not read.
     ///
     /// # Errors
-    /// [`Error::Elsewhere`].
+    /// [`Error::Elsewhere`], [`Error::OfNode`].
     pub fn check_place(&self, reference: &SecretReference) -> Result<(), Error> {
+        self.check_listed(reference)?;
+        self.check_foreign(reference)
+    }
+
+    fn check_listed(&self, reference: &SecretReference) -> Result<(), Error> {
         if self.places.include(reference) { Ok(()) } else { Err(Error::Elsewhere(reference.to_string())) }
     }
 }

@@ -30,6 +30,10 @@ impl FromStr for AllowedPlaces {
 }
 
 impl AllowedPlaces {
+    pub(super) fn listed(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
     /// True if a secret may be read from this place. Sealed secrets are always allowed.
     pub(super) fn include(&self, reference: &SecretReference) -> bool {
         if self.0.is_empty() || matches!(reference, SecretReference::Sealed(_)) {

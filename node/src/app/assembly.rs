@@ -112,7 +112,7 @@ impl Assembly {
         // a failure nobody would see it.
         let bound = causeway_admin::bind(&config.http)?;
         let name_server = name_server::bind(&config)?;
-        let secrets = Arc::new(config.node.limited(SecretStore::open(&config.node.data_directory)?));
+        let secrets = Arc::new(config.limited(SecretStore::open(&config.node.data_directory)?));
         let tasks = Tasks::default();
         let (cluster, process) = (begun.group.clone(), begun.process);
         let alone = decides_alone(&cluster);

@@ -225,7 +225,7 @@ fn from_here(config: &NodeConfig, registered: &BTreeSet<Name>, checks: &mut Vec<
     }
     let prepared = SecretStore::without_key_file()
         .map_err(|error| Failure::new(error.code(), error.to_string()))
-        .and_then(|secrets| Ok((config.node.limited(secrets), interrupt::runtime()?)));
+        .and_then(|secrets| Ok((config.limited(secrets), interrupt::runtime()?)));
     let (secrets, runtime) = match prepared {
         Ok(prepared) => prepared,
         Err(failure) => {

@@ -83,7 +83,11 @@ async fn range(
         [("start", end - POINTS * step), ("end", end), ("step", step)].map(|(name, time)| (name, time.to_string()));
     let request = Request {
         url: format!("{}/api/v1/query_range", prometheus.url.trim_end_matches('/')),
-        authorization: prometheus.credential.as_ref().map(|secret| site.context.secrets.reveal(secret)).transpose()?,
+        authorization: prometheus
+            .credential
+            .as_ref()
+            .map(|secret| site.context.secrets.reveal_own(secret))
+            .transpose()?,
         form: Some([("query", query)].into_iter().chain(times).collect()),
     };
     let answer = request.send(site.context.console.authority_file.as_deref(), None).await;

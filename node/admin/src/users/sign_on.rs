@@ -203,7 +203,7 @@ impl<'a> SignOn<'a> {
             ("redirect_uri", self.callback.clone()),
             ("code_verifier", attempt.verifier.clone()),
         ];
-        let secret = client_secret.as_ref().map(|secret| self.site.context.secrets.reveal(secret)).transpose();
+        let secret = client_secret.as_ref().map(|secret| self.site.context.secrets.reveal_own(secret)).transpose();
         let methods = &provider.token_endpoint_auth_methods_supported;
         let takes_header = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
         let mut authorization = None;

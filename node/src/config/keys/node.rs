@@ -26,7 +26,8 @@ pub(super) const KEYS: &[Key] = &[
         "\"file:/run/secrets/ env:QD_*\"",
         "Where secrets of instances may be, with spaces between: folders, files, variables, or how variables begin. Who \
          may register instances can have any secret sent to an address of choice that this node reads. Not set: \
-         anywhere but where a token of Causeway or a PEM key is found.",
+         anywhere but in the data directory, /proc, the keys and secrets that this file names for the node itself, and \
+         where a token of Causeway or a PEM key is found.",
     ),
     optional(
         "node.credential_providers",
