@@ -303,3 +303,34 @@ fn nothing_is_delivered_without_a_lease() {
         assert_eq!(rig.delivered(2).await, ["a", "b"]);
     });
 }
+
+#[test]
+fn a_schedule_makes_up_old_times_or_stops_unless_it_may_continue() {
+    // The log of the rig has its entries in January 1970, so all times since then were missed.
+    let begin = async |cron: &str, on_loss: &str| {
+        let mut rig = Rig::start(json!({})).await;
+        rig.grant_lease();
+        rig.id = ReaderId::Source(name("clock"));
+        let source = json!({ "name": "clock", "bus": "shop", "schedule": { "cron": cron }, "on_loss": on_loss });
+        let view = rig.log.view();
+        let source = Checker::new(&rig.buses, &view).source(&serde_json::from_value(source).unwrap()).unwrap();
+        let object = Object::Source(Arc::new(source));
+        rig.log.apply(Command::Bus(BusCommand::Put { object, expected: None, ends: [].into() }));
+        let epoch = rig.log.view().readers[&rig.id].epoch;
+        rig.log.apply(Command::Bus(BusCommand::Assign { reader: rig.id.clone(), epoch, node: ME }));
+        rig
+    };
+    actix::System::new().block_on(async {
+        let (yearly, daily) = ("0 0 0 1 7 *", "0 0 12 * * *");
+        let rig = begin(yearly, "stop").await;
+        assert_eq!(rig.wait(|reader| reader.progress.counts.delivered >= 50).await.progress.counts.missing, 0);
+        let rig = begin(yearly, "continue").await;
+        assert!(rig.wait(|reader| reader.progress.counts.missing >= 50).await.progress.counts.delivered <= 1);
+        let rig = begin(daily, "stop").await;
+        let skipped = rig.skip().await.offsets;
+        let has_passed = |reader: &Reader| reader.progress.positions.values().any(|at| at.next > skipped.end);
+        let counts = rig.wait(has_passed).await.progress.counts;
+        assert_eq!((counts.dropped, counts.missing), (skipped.end.abs_diff(skipped.start), 0));
+        assert!(counts.dropped > 10_000 && counts.delivered <= 1, "{counts:?}");
+    });
+}

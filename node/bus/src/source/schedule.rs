@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use causeway_core::bus::{Position, ScheduleSource};
+use causeway_core::bus::{OnLoss, Position, ScheduleSource};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_replication::clock;
@@ -19,8 +19,10 @@ use crate::cloud_event::{NewEvent, quoted};
 
 const TYPE: &str = "eventbridge:Events:ScheduledEvent";
 const LANE: &str = "schedule";
-/// Times that passed while no node ran are made up for if they are at most this old, in milliseconds.
+/// Missed times are always made up for if they are at most this old, in milliseconds.
 const LATEST_MAKE_UP: i64 = 60 * 60_000;
+/// Maximum number of older times that are made up for. More would flood the target, so an operator decides.
+const MOST_MADE_UP: usize = 10_000;
 /// Maximum number of older times that are counted.
 const MOST_COUNTED: usize = 100_000;
 /// The clock is read again after this time, because it may be set.
@@ -106,19 +108,35 @@ pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &Sch
     );
     let schedule = Schedule::new(origin);
     let next = |from| schedule.as_ref()?.next(from);
-    let mut from = run.position(LANE).map_or(run.reader.created_at.0, |position| position.next);
+    // A reader that was reset keeps its time of creation.
+    let began = run.reader.created_at.0.max(run.reader.from.0);
+    let mut from = run.position(LANE).map_or(began, |position| position.next);
+    // Times before this one are being made up for.
+    let mut owed_until = i64::MIN;
     while let Some(time) = next(from) {
         run.advance(LANE, Position::at(from));
         run.set_end(LANE, Some(0));
         let now = clock::now().0;
         if time > now {
+            // Moves once an hour, so that a changed schedule does not owe the times since the last event.
+            from = from.max(now - now % LATEST_MAKE_UP);
             run.sleep(Duration::from_millis(time.abs_diff(now)).min(LONGEST_SLEEP)).await?;
-        } else if time < now - LATEST_MAKE_UP {
-            from = now - LATEST_MAKE_UP;
-            let missed = std::iter::successors(Some(time), |time| next(time + 1)).take_while(|time| *time < from);
+        } else if (owed_until..now - LATEST_MAKE_UP).contains(&time) {
+            let until = now - LATEST_MAKE_UP;
+            let missed = std::iter::successors(Some(time), |time| next(time + 1)).take_while(|time| *time < until);
             let missed = missed.take(MOST_COUNTED).count();
-            tracing::warn!(reader = %run.id, missed, "scheduled times passed while the source did not run");
-            run.count(|counts| counts.missing += u64::try_from(missed).unwrap_or(0));
+            let count = u64::try_from(missed).unwrap_or(0);
+            // Until the upgrade is finished, nobody can choose to pass a loss.
+            if !run.stops_at_loss() || outlet.buses().view().cluster_version < OnLoss::SINCE {
+                tracing::warn!(reader = %run.id, missed, "scheduled times passed while the source did not run");
+                run.count(|counts| counts.missing += count);
+                from = until;
+            } else if missed <= MOST_MADE_UP {
+                owed_until = until;
+            } else {
+                run.pass_missed_times(time, count)?;
+                from = until;
+            }
         } else {
             from = time + 1;
             let attributes = Attributes {

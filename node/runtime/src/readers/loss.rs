@@ -11,6 +11,8 @@ pub(super) const REPLACED: &str = "its queue was truncated or created again, so 
 
 /// Stands for the queue of the events that a move leaves behind. No broker has a `:` in its name.
 const UNCOPIED: &str = "link:uncopied";
+/// Stands for the queue of the times that a schedule has missed.
+const MISSED: &str = "schedule:missed";
 /// Interval at which a reader that is about to stop checks whether its deliveries are done.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -23,6 +25,22 @@ impl Run {
         self.wait_until_done(lane, offsets.start).await?;
         let why = format!("{} events were gone before they were read", offsets.end.abs_diff(offsets.start));
         self.stop_at(Skip { queue: lane.to_owned(), offsets }, None, &why);
+        Err(Ended)
+    }
+
+    #[must_use]
+    pub fn stops_at_loss(&self) -> bool {
+        self.on_loss == OnLoss::Stop
+    }
+
+    /// Passes the missed times of a schedule if an operator has skipped them, or stops. `first` identifies them.
+    pub fn pass_missed_times(&self, first: i64, count: u64) -> Result<(), Ended> {
+        if self.skipped_until(MISSED, first).is_some() {
+            return Ok(());
+        }
+        let why = format!("at least {count} scheduled times were missed, which are too many to make up");
+        let offsets = first..first.saturating_add_unsigned(count);
+        self.stop_at(Skip { queue: MISSED.to_owned(), offsets }, None, &why);
         Err(Ended)
     }
 
