@@ -45,6 +45,16 @@ pub fn wait_synced(fixture: &Fixture, group: &str) {
     });
 }
 
+/// Like [`wait_synced`] for a group of the hosted instance whose consumers came and went too fast to be seen.
+pub fn place_stopped(fixture: &Fixture, group: &str) {
+    wait(&fixture.node, "/v1/links/dr/groups", "the group's home", |groups| {
+        let is_known = |one: &Value| one["name"] == group && one["home"] == "cloud" && one["why"].is_null();
+        groups["items"].as_array().is_some_and(|items| items.iter().any(is_known))
+    });
+    run(fixture, &format!("link resync-group dr {group} --committed"), true);
+    wait_synced(fixture, group);
+}
+
 pub fn wait_messages(cluster: &Cluster, topic: &str, queues: u32, count: usize) {
     let began = Instant::now();
     while cluster.admin().messages(topic, queues) < i64::try_from(count).unwrap() {

@@ -287,6 +287,17 @@ pub struct PlannedTopic {
     pub target_topic: String,
 }
 
+/// Query of `POST /v1/links/NAME/groups/GROUP:follow`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct ResyncQuery {
+    /// Check everything and answer what would be done, but do nothing.
+    pub dry_run: bool,
+    /// Use the committed offsets: the group pulls, or has acknowledged all that it has popped.
+    pub committed: bool,
+}
+
 /// Query of `DELETE /v1/links/NAME`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -94,7 +94,7 @@ pub(crate) async fn compare(context: &Context, link: &Link) -> Result<Groups, Re
     let (standby, view) = (standby.await, &*context.cluster.view());
     let (mut skips, mut untranslated, mut has_all_topics) = (Ok(SkipsByGroup::new()), None, false);
     let ways = link.copy_directions();
-    let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, None))).await;
+    let compared = join_all(ways.iter().map(|way| looks(context, (view, link), *way, Subject::All))).await;
     let (mut groups, mut missing, mut failure) = (BTreeMap::<String, GroupFacts>::new(), Vec::new(), None);
     let (mut deleted, mut only_at_standby) = (BTreeSet::new(), BTreeMap::<String, u64>::new());
     for (way, compared) in ways.into_iter().zip(compared) {
@@ -223,16 +223,31 @@ pub fn expect_kept(link: &Link) -> Result<(), RequestError> {
     Err(RequestError::new(ErrorCode::GroupNotSynced, message))
 }
 
-/// Reads all groups in one direction of a link, or a single one. Acknowledged messages are read only for a single
-/// group; the list compares with committed offsets.
+/// The groups that [`looks`] reads, and what counts as consumed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject<'a> {
+    /// All groups, by their committed offsets.
+    All,
+    /// A group, by its committed offsets.
+    Committed(&'a str),
+    /// A group, by the messages that it has acknowledged.
+    Acknowledged(&'a str),
+}
+
+/// Reads groups in one direction of a link.
 pub async fn looks(
     context: &Context,
     (view, link): (&State, &Link),
     way: CopyDirection<'_>,
-    group: Option<&str>,
+    subject: Subject<'_>,
 ) -> Result<(Ends, Comparison), RequestError> {
     let (source, target) = way;
-    let (mut translator, mut pops) = (OffsetTranslator::default(), group.map(|_| Pops::default()));
+    let (group, mut pops) = match subject {
+        Subject::All => (None, None),
+        Subject::Committed(group) => (Some(group), None),
+        Subject::Acknowledged(group) => (Some(group), Some(Pops::default())),
+    };
+    let mut translator = OffsetTranslator::default();
     let looks = async {
         let ends = Ends::connect(&context.instances, way).await?;
         // Its consumers may have left, and with them the only sign that it pops.

@@ -10,7 +10,7 @@ use causeway_runtime::group_names::is_kept;
 use tokio::time::Instant;
 
 use crate::context::Context;
-use crate::group_list::looks;
+use crate::group_list::{Subject, looks};
 use crate::links::liveness::in_time;
 use crate::offsets::groups::{Ends, TopicQueue};
 use crate::offsets::needs::needs;
@@ -69,7 +69,7 @@ async fn of_staying(context: &Context, view: &State, link: &Link) -> Result<Vec<
     if !link.copies_both_ways() || !link.homes.values().any(|home| home == link.standby()) {
         return Ok(Vec::new());
     }
-    let (_, comparison) = looks(context, (view, link), (link.standby(), &link.primary), None).await?;
+    let (_, comparison) = looks(context, (view, link), (link.standby(), &link.primary), Subject::All).await?;
     let staying = comparison.groups.into_iter().filter(|(place, _)| link.has_stayed(place));
     Ok(staying.map(|(place, look)| (place.group, look.expired)).collect())
 }

@@ -48,8 +48,10 @@ pub fn execute(session: &mut Session, command: LinkCommand) -> Result<Exit, Fail
         LinkCommand::Moves { name, wait } => link_moves::execute(session, &name, wait),
         LinkCommand::TranslateOffsets { name, from, offsets } => link_offsets::execute(session, &name, from, offsets),
         LinkCommand::Readiness { name } => readiness::execute(session, &name),
-        LinkCommand::ResyncGroup { name, group, change } => {
-            let path = format!("{}/groups/{}:follow{}", path(&name), segment(&group), query(change.dry_run));
+        LinkCommand::ResyncGroup { name, group, committed, change } => {
+            // A node of 0.3.0 refuses a parameter that it does not know.
+            let query = format!("dry_run={}{}", change.dry_run, if committed { "&committed=true" } else { "" });
+            let path = format!("{}/groups/{}:follow?{query}", path(&name), segment(&group));
             let answer = session.api.post(&path, None::<&Value>)?;
             effects(session, &answer)
         }

@@ -7,7 +7,7 @@ use causeway_tests::brokers::tls::TlsFiles;
 use causeway_tests::brokers::{Access, Acl, ClusterSettings, Credentials, Version};
 use causeway_tests::cloud::management::{ACCOUNT, ID_OF_5, KEY, Management, QUEUES, SECRET, TOKEN, signed_headers};
 use causeway_tests::cloud::vendor::{NAMESPACE, Vendor};
-use causeway_tests::cloud::{Ledger, has, run, wait_messages, wait_synced};
+use causeway_tests::cloud::{Ledger, has, place_stopped, run, wait_messages, wait_synced};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::link::{READINESS, wait};
 use causeway_tests::orders::messages;
@@ -137,7 +137,7 @@ fn an_instance_of_4_0_is_closed_when_its_applications_leave() {
     java::send(&hosted, &topic, &messages(ORDERS..240));
     ledger.consume(&hosted, (&topic, &group), None);
     wait_messages(&fixture.source, SOURCE, 2, 240);
-    wait_synced(&fixture, GROUP);
+    place_stopped(&fixture, GROUP);
     // Its clients start anew, and the API does not tell the topics of the idle group.
     run(&fixture, &format!("instance update cloud --alibaba-instance {NAMESPACE}"), true);
     has(&run(&fixture, "migration assess cloud source", true), &[GROUP]);

@@ -3,11 +3,11 @@
 
 use actix_web::HttpRequest;
 use actix_web::web::{Data, Path};
-use causeway_api::change::{ChangePlan, ChangeQuery};
-use causeway_api::link::GroupList;
+use causeway_api::change::ChangePlan;
+use causeway_api::link::{GroupList, ResyncQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
-use causeway_dr::group_list::{expect_kept, groups, looks};
+use causeway_dr::group_list::{Subject, expect_kept, groups, looks};
 use causeway_dr::offsets::groups::{Comparison, TargetOffsets, TopicQueue};
 use causeway_dr::offsets::write::{Proof, moving_groups, write_offsets};
 use causeway_dr::offsets::written::Changes;
@@ -27,7 +27,7 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/links/{name}/groups", list, Permission::Viewer).answer::<GroupList>(),
         Route::post("/v1/links/{name}/groups/{group}:follow", follow, Permission::Operator)
-            .query::<ChangeQuery>()
+            .query::<ResyncQuery>()
             .answer::<ChangePlan>(),
     ]
 }
@@ -43,7 +43,7 @@ async fn list(app: Data<AppState>, who: Identity, path: Path<String>) -> Answer 
 /// Discards the progress that a group made at the standby, and sets its offsets to the position where it stopped at the
 /// primary.
 async fn follow(app: Data<AppState>, who: Identity, request: HttpRequest, path: Path<(String, String)>) -> Answer {
-    let query: ChangeQuery = read_query(&request)?;
+    let query: ResyncQuery = read_query(&request)?;
     let (name, group) = path.into_inner();
     let view = who.view(app.context.cluster.view());
     let link = find(&view, &name)?;
@@ -51,7 +51,8 @@ async fn follow(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     let _permit = app.probe_permit()?;
     let (source, target) = (&link.primary, link.standby());
     expect_kept(link)?;
-    let (ends, comparison) = looks(&app.context.dr(), (&view, link), (source, target), Some(&group)).await?;
+    let subject = if query.committed { Subject::Committed(&group) } else { Subject::Acknowledged(&group) };
+    let (ends, comparison) = looks(&app.context.dr(), (&view, link), (source, target), subject).await?;
     let Comparison { groups: looks, missing, .. } = comparison;
     if let Some(RequestError { code, why }) = missing.into_iter().next() {
         return Err(Error::Node { code, message: why });
@@ -100,6 +101,9 @@ async fn follow(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
     }
     if popped > 0 {
         effects.push(format!("it repeats {} that it may have popped and not acknowledged", counted(popped, "message")));
+    }
+    if query.committed {
+        effects.push("it skips any message that it has popped and not acknowledged".to_owned());
     }
     if !query.dry_run {
         // Recorded first, so that the link does not take them for offsets of consumers.

@@ -67,7 +67,7 @@ impl Kind {
             Self::NoGroups => "no consumer offsets are synced",
             Self::GroupsUnlisted => "the primary does not list all groups",
             Self::GroupsNotSynced => "some groups are not fully synced",
-            Self::GroupsRepeat => "groups that pop stay hours behind, because their acknowledgements are hidden",
+            Self::GroupsRepeat => "groups that may pop do not advance, because their acknowledgements are hidden",
             Self::GroupsAtStandby => "groups have their own offsets at the standby",
             Self::DeadLettersUnprotected => "dead letters of some groups are not replicated",
             Self::ClientsAffected => "some clients would not move cleanly",

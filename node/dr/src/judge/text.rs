@@ -181,8 +181,7 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             format!("these groups would resume at offsets at {to} that this link did not write: {}", named(groups))
         }
         GroupsRepeat(groups, count) => {
-            let count =
-                count.map_or_else(|| "the messages of 12 hours or more".into(), |count| counted(count, "message"));
+            let count = count.map_or_else(|| "up to all stored messages".into(), |count| counted(count, "message"));
             format!("{from} hides what these groups have acknowledged, so they would repeat {count}: {}", named(groups))
         }
         RetriesStay => {
@@ -360,7 +359,11 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         SkipsUnsynced(_) | GroupsNotSynced(_) if view.named_only(to).is_some() => {
             format!("if {to} lacks the group, create it there, and name it with --group; causeway link groups {name}")
         }
-        SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) | GroupsRepeat(..) => {
+        GroupsRepeat(groups, _) => format!(
+            "once a group has stopped with no message unacknowledged: causeway link resync-group {name} {} --committed",
+            groups.first()?
+        ),
+        SkipsUnsynced(_) | SkipsUnknown(_) | GroupsNotSynced(_) => {
             format!("causeway link groups {name}")
         }
         NoGroups => format!("causeway link update {name} --group '*'"),

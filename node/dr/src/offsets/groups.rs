@@ -345,8 +345,8 @@ pub(super) async fn look_again(
             looks.extend(look(group, committed));
             continue;
         };
-        let is_unproven = |broker: &str| pops.is_unproven(&names.full(group), broker);
-        looks.extend(popped::combine(scope, look(group, consumed), look(group, committed), is_unproven));
+        let may_stay = |broker: &str| pops.may_stay(&names.full(group), broker);
+        looks.extend(popped::combine(scope, look(group, consumed), look(group, committed), may_stay));
     }
     looks.retain(|place, _| !scope.left_out.contains(place));
     let missing = missing_sources.into_values().chain(missing_targets.into_values()).collect();

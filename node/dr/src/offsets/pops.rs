@@ -5,8 +5,8 @@
 //! note each pop and each acknowledgement (`causeway_rocketmq::wire::pop`). `notes` reads the new ones at each check,
 //! through `log`, into a `ledger` per broker.
 //!
-//! Where the notes are `hidden`, by a broker's `settings` or for lack of rights, the `signs` show which groups pop,
-//! and a `trail` what they must have finished.
+//! Where the notes are `hidden`, by a broker's `settings` or for lack of rights, a group advances only if the
+//! `signs` show that it pulls.
 
 mod hidden;
 mod ledger;
@@ -14,7 +14,6 @@ mod log;
 mod notes;
 mod settings;
 mod signs;
-mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +24,8 @@ use causeway_rocketmq::Client;
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
-use crate::offsets::groups::{Offsets, TopicQueue};
-use crate::offsets::pops::hidden::{Cause, Hidden, Veil};
+use crate::offsets::groups::{Comparison, Offsets, TopicQueue};
+use crate::offsets::pops::hidden::{Cause, Hidden, Hold, Veil};
 use crate::offsets::pops::notes::Notes;
 
 /// Number of brokers, queues and single notes read concurrently.
@@ -46,7 +45,7 @@ pub(super) type Committed = BTreeMap<String, Offsets>;
 #[derive(Debug, Default)]
 pub struct Pops {
     notes: BTreeMap<String, Notes>,
-    /// Kept while a broker is away, because it takes hours to learn.
+    /// Kept while a broker is away, because signs do not last.
     hidden: BTreeMap<String, Hidden>,
     /// Groups that are known to pop from earlier checks.
     popping: BTreeSet<String>,
@@ -113,24 +112,26 @@ impl Pops {
         for of_broker in self.notes.values().filter_map(|notes| notes.acknowledged(group)) {
             all.get_or_insert_with(|| committed.clone()).extend(of_broker.clone());
         }
-        for (broker, hidden) in &self.hidden {
-            let Some(trail) = hidden.trail(group) else { continue };
+        for (broker, _) in self.hidden.iter().filter(|(_, hidden)| hidden.hold(group).is_some()) {
             let own = all.get_or_insert_with(|| committed.clone()).iter_mut();
-            for (place, offset) in own.filter(|(place, _)| place.queue.broker == *broker) {
-                *offset = trail.finished().and_then(|finished| finished.get(place)).map_or(0, |at| *at.min(offset));
-            }
+            own.filter(|(place, _)| place.queue.broker == *broker).for_each(|(_, offset)| *offset = 0);
         }
         all
     }
 
     /// True if a group may pop at a broker that hides it.
     pub(super) fn is_hidden(&self, group: &str) -> bool {
-        self.hidden.values().any(|hidden| hidden.trail(group).is_some())
+        self.hidden.values().any(|hidden| hidden.hold(group).is_some())
     }
 
-    /// True if such a group has not been watched long enough to know anything that it has finished at a broker.
-    pub(super) fn is_unproven(&self, group: &str, broker: &str) -> bool {
-        self.hidden.get(broker).and_then(|hidden| hidden.trail(group)).is_some_and(|trail| trail.finished().is_none())
+    /// True if such a group may keep the offsets that were written for the queues of a broker.
+    pub(super) fn may_stay(&self, group: &str, broker: &str) -> bool {
+        self.hidden.get(broker).and_then(|hidden| hidden.hold(group)) == Some(Hold::Stay)
+    }
+
+    /// Records that the target has no offset of a group that is ahead of [`Self::acknowledged`].
+    pub(super) fn note_rewound(&mut self, group: &str) {
+        self.hidden.values_mut().for_each(|hidden| hidden.note_rewound(group));
     }
 
     /// Reason why the consumed offset of a group in a queue is unknown; `None` if it is known.
@@ -157,6 +158,19 @@ impl Pops {
             format!("its consumers popped {count} {messages} that they have not acknowledged, the first at {since}: it goes on there")
         })
     }
+}
+
+/// Those of these groups that are known to be nowhere ahead of their wanted offsets at the target.
+pub(super) fn rewound<'a>(
+    comparison: &'a Comparison,
+    among: &BTreeSet<String>,
+) -> impl Iterator<Item = &'a String> + use<'a> {
+    let mut groups = BTreeMap::new();
+    for (place, look) in comparison.groups.iter().filter(|(place, _)| among.contains(&place.group)) {
+        let is_behind = look.failure.is_none() && look.standings.iter().all(|at| at.found <= Some(at.wanted));
+        *groups.entry(&place.group).or_insert(comparison.missing.is_empty()) &= is_behind;
+    }
+    groups.into_iter().filter_map(|(group, is_rewound)| is_rewound.then_some(group))
 }
 
 fn at_broker(offsets: &Offsets, broker: &str) -> Offsets {

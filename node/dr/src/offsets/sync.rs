@@ -63,7 +63,7 @@ use crate::offsets::leftovers::{Loss, try_clamp};
 use crate::offsets::policy::{
     Judgement, Noted, Notes, advances_own, first_homes, forget_noted, judge, noted_now, place_at_start,
 };
-use crate::offsets::pops::Pops;
+use crate::offsets::pops::{Pops, rewound};
 use crate::offsets::shared_queues::SharedQueues;
 use crate::offsets::stream_groups::{StreamGroups, named_at};
 use crate::offsets::translator::OffsetTranslator;
@@ -262,11 +262,17 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
         let ends = Ends::connect(&self.keeping.instances, self.way).await?;
         let left_out = &memory.of_streams.left_out(&ends, self.view, link, self.way.0).await;
         let scope = Scope { view: self.view, link, way: self.way, includes: &includes, group: None, left_out };
-        let comparison =
+        let mut comparison =
             look_again(&ends, &scope, &mut memory.compared, &mut memory.translator, Some(&mut memory.pops)).await?;
-        let looks = &comparison.groups;
         // Read after the offsets: a node commits homes and offsets before it writes to the target.
         let now = self.keeping.proposer.view();
+        for (place, look) in &mut comparison.groups {
+            // The wanted offsets of such a group come from the record, which an operator may have changed by now.
+            if memory.pops.is_hidden(&ends.source_names.full(&place.group)) {
+                look.standings.retain(|at| written(self.view, &place.group, at) == written(&now, &place.group, at));
+            }
+        }
+        let looks = &comparison.groups;
         let Some(link) = self.same_link(&now) else {
             memory.compared = Compared::default();
             return Ok(None);
@@ -328,6 +334,9 @@ impl<P: Proposer + Sync> Visitor<'_, P> {
             comparison.only.as_ref(),
         );
         let has_all = comparison.is_complete() && !self.view.is_comparing(self.link);
+        for group in rewound(&comparison, &memory.remarks.hidden) {
+            memory.pops.note_rewound(&ends.source_names.full(group));
+        }
         memory.noted = noted_now(looks, std::mem::take(&mut memory.noted), has_all);
         forget_noted(&mut memory.noted, &comparison.moved_on);
         memory.turns.note(&now, looks, comparison.only.is_none());

@@ -17,6 +17,8 @@ use crate::sessions::Purpose;
 use crate::wire::code::{request, response};
 use crate::wire::frame::{Fields, Frame};
 
+const TIMERS: &str = "timerWheelEnable";
+
 /// Value of `storeType` for queues in RocksDB.
 const ROCKSDB: &str = "defaultRocksDB";
 
@@ -51,6 +53,8 @@ pub struct BrokerLimits {
     /// True if the notes of [`crate::wire::pop`] are in a store that only the broker can read
     /// (`popConsumerKVServiceEnable`).
     pub hides_pops: Option<bool>,
+    /// True if that store is open, so that it can hold notes from an earlier time (`popConsumerKVServiceInit`).
+    pub has_pop_store: bool,
     /// True if all consumers pop whose queues the broker assigns (`defaultMessageRequestMode`).
     pub pops_by_default: bool,
     /// True if the broker fills light queues (`enableLmq` and `enableMultiDispatch`), from RocketMQ 4.9.3 on.
@@ -74,10 +78,11 @@ impl BrokerLimits {
                 "brokerRole" => limits.role = Some(value.to_owned()),
                 "messageDelayLevel" => limits.delay_levels = value.split_whitespace().map(delay_level).collect(),
                 "enableMixedMessageType" => limits.mixed_topics = value.parse().ok(),
-                "timerWheelEnable" => limits.timers = value.parse().ok(),
+                TIMERS => limits.timers = value.parse().ok(),
                 "storeType" | "combineCQPreferCQType" => limits.rocksdb_queues |= value.eq_ignore_ascii_case(ROCKSDB),
                 "messageIndexEnable" => limits.index = value.parse().ok(),
                 "popConsumerKVServiceEnable" => limits.hides_pops = value.parse().ok(),
+                "popConsumerKVServiceInit" => limits.has_pop_store = value == "true",
                 "defaultMessageRequestMode" => limits.pops_by_default = value == "POP",
                 "enableLmq" | "enableMultiDispatch" => {
                     let is_on = value == "true";
@@ -240,7 +245,8 @@ impl Client {
         let asked = self.ask_master_named(broker, request::GET_BROKER_CONFIG, Fields::new()).await;
         let Some((_, answer)) = if_supported(asked)? else { return Ok(None) };
         let text = String::from_utf8_lossy(&answer.body);
-        Ok(Some(names.iter().filter_map(|name| Some((*name, cap(&value_of(&text, name)?)))).collect()))
+        let names = names.iter().filter(|name| **name != TIMERS || knows_timers(answer.version));
+        Ok(Some(names.filter_map(|name| Some((*name, cap(&value_of(&text, name)?)))).collect()))
     }
 
     /// Configuration of a broker's master; `None` if the broker refuses the request.
@@ -253,10 +259,14 @@ impl Client {
         let asked = self.ask_master_named(broker, request::GET_BROKER_CONFIG, Fields::new()).await;
         let Some((_, answer)) = if_supported(asked)? else { return Ok(None) };
         let limits = BrokerLimits::from_properties(&String::from_utf8_lossy(&answer.body));
-        // Brokers return every line of their file, also those that their release does not know.
-        let has_timers = Release::from_ordinal(answer.version).is_none_or(|release| release.has(Capability::Timers));
+        let has_timers = knows_timers(answer.version);
         Ok(Some(BrokerLimits { timers: limits.timers.map(|is_on| is_on && has_timers), ..limits }))
     }
+}
+
+/// Brokers return every line of their file, also [`TIMERS`] in a release that does not know it.
+fn knows_timers(version: i32) -> bool {
+    Release::from_ordinal(version).is_none_or(|release| release.has(Capability::Timers))
 }
 
 /// Maps refusals for lack of permission or support to `None`.

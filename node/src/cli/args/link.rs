@@ -96,6 +96,9 @@ pub enum LinkCommand {
         name: String,
         /// Consumer group
         group: String,
+        /// Use its committed offsets: it pulls, or has acknowledged all that it has popped
+        #[arg(long)]
+        committed: bool,
         /// Options of every change.
         #[command(flatten)]
         change: Change,

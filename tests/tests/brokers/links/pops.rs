@@ -101,6 +101,18 @@ fn a_group_that_pops_into_rocksdb_skips_nothing_and_one_that_pulls_stays_exact()
     let resynced = fixture.run(&["link", "resync-group", "dr", GROUP]);
     assert!(resynced.contains("it repeats 100 messages"), "{resynced}");
 
+    // Another group has acknowledged everything, and the operator says so.
+    let mut finished = fixture.source.popper("mail");
+    let popped = std::iter::repeat_with(|| finished.try_pop(SOURCE, 0, invisible)).take_while(|more| !more.is_empty());
+    let popped = Vec::from_iter(popped.flatten());
+    popped.iter().for_each(|popped| finished.acknowledge(SOURCE, popped));
+    assert_eq!(fixture.source.admin().group_offset(0, "mail", SOURCE, 0), Some(END));
+    let kept = || fixture.target.admin().group_offset(0, "mail", SOURCE, 0);
+    wait(&fixture.node, GROUPS, "the group's first offset", |_| kept() == Some(0));
+    fixture.run(&["link", "resync-group", "dr", "mail", "--committed"]);
+    sleep(SEVERAL_POLLS);
+    assert_eq!(kept(), Some(END));
+
     fixture.source.brokers[0].kill9();
     let plan = fixture.run(&["link", "failover", "dr", "--to", "target", "--force", "--dry-run"]);
     assert!(plan.contains("hides what these groups have acknowledged"), "{plan}");

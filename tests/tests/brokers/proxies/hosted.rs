@@ -2,7 +2,7 @@
 
 use causeway_tests::brokers::{Access, Acl, Cluster, ClusterSettings, Credentials, Version};
 use causeway_tests::cloud::vendor::{NAMESPACE, Vendor};
-use causeway_tests::cloud::{Ledger, has, lacking, run, wait_messages, wait_synced};
+use causeway_tests::cloud::{Ledger, has, lacking, place_stopped, run, wait_messages, wait_synced};
 use causeway_tests::fixture::{Fixture, ORDERS, SOURCE};
 use causeway_tests::java::{self, Numbered};
 use causeway_tests::link::{READINESS, wait};
@@ -83,7 +83,7 @@ fn an_application_moves_to_a_proxy_with_a_customers_rights_and_back() {
 
     java::send(&hosted, SOURCE, &messages(400..440));
     wait_messages(&fixture.source, SOURCE, 2, 440);
-    wait_synced(&fixture, "billing");
+    place_stopped(&fixture, "billing");
     let plan = run(&fixture, "link switchover dr --to source --dry-run", true);
     has(&plan, &["the topics at cloud would stay open", "cloud stays the primary"]);
     run(&fixture, "link switchover dr --to source --route-seconds 3", true);
@@ -179,7 +179,7 @@ fn a_group_fails_over_to_a_vendor_with_a_namespace_and_returns() {
     wait(&fixture.node, "/v1/links/dr", "the end of the failover", |link| link["operation"].is_null());
     run(&fixture, "link stranded dr --copy", true);
     wait_messages(&fixture.source, SOURCE, 2, 240);
-    wait_synced(&fixture, "GID_billing");
+    place_stopped(&fixture, "GID_billing");
     let readiness = run(&fixture, "link readiness dr", true);
     assert!(readiness.contains("cloud lists no groups") && !readiness.contains("GID_causeway"));
     run(&fixture, "link switchover dr --to source --route-seconds 3", true);

@@ -3,8 +3,9 @@
 //! | the group | its offset |
 //! |---|---|
 //! | pulls, or is served in order | the committed one |
-//! | pops | the one that its [`Trail`] shows to be finished |
-//! | shows no sign of either | as if it popped; at a hosted instance, where no stopped group has a sign, as if it pulled |
+//! | pops, or shows no sign of either | it does not advance |
+//!
+//! Time proves no acknowledgement, because a consumer can extend the invisible time of a message again and again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +17,6 @@ use tokio::time::Instant;
 
 use crate::offsets::groups::Offsets;
 use crate::offsets::pops::signs::{Habit, Modes, Question, told};
-use crate::offsets::pops::trail::Trail;
 use crate::offsets::pops::{CONCURRENCY, not_known};
 
 /// Time after which a group is asked about again if its offsets have changed.
@@ -33,9 +33,26 @@ const ROUTINE: usize = 64;
 pub(super) enum Cause {
     /// It keeps them in RocksDB.
     RocksDb,
+    /// It may have earlier ones in RocksDB.
+    OpenRocksDb,
     /// It refuses to show its notes, or the setting that says where they are.
     Refused,
     Hosted,
+}
+
+impl Cause {
+    pub(super) fn is_rocksdb(self) -> bool {
+        matches!(self, Self::RocksDb | Self::OpenRocksDb)
+    }
+}
+
+/// What happens to the target offsets of a group that may pop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hold {
+    /// They stay where the link or an operator has put them.
+    Stay,
+    /// They go back to the start of each queue: committed offsets were synced while it may have popped.
+    Rewind,
 }
 
 /// The state of a broker's notes, as far as it matters here.
@@ -62,14 +79,14 @@ struct Watched {
     /// Time of the last answer, and the committed offsets then.
     asked: Option<(Instant, Offsets)>,
     /// `None` while its committed offsets count as consumed.
-    trail: Option<Trail>,
+    hold: Option<Hold>,
     failure: Option<String>,
 }
 
 impl Watched {
-    /// True if no offset should be written before the next answer.
-    fn is_urgent(&self, committed: &Offsets) -> bool {
-        let is_unseen = self.habit == Habit::Unknown && self.trail.is_none();
+    /// True if a question cannot wait. A hosted instance keeps no sign of a consumer that has left.
+    fn is_urgent(&self, committed: &Offsets, cause: Cause) -> bool {
+        let is_unseen = self.habit == Habit::Unknown && cause == Cause::Hosted;
         self.failure.is_some() || self.asked.as_ref().is_none_or(|(_, before)| is_unseen && before != committed)
     }
 
@@ -95,7 +112,7 @@ impl Hidden {
         for (group, committed) in groups {
             let watched = self.groups.entry((*group).clone()).or_default();
             let known = if is_popping(group) { Habit::Pops } else { watched.habit };
-            if watched.is_urgent(committed) {
+            if watched.is_urgent(committed, veil.cause) {
                 due.push((*group, committed, known));
             } else if let Some(at) = watched.due_at(committed).filter(|at| *at <= now) {
                 routine.push((at, (*group, committed, known)));
@@ -120,14 +137,9 @@ impl Hidden {
         while let Some((group, committed, answer)) = answers.next().await {
             let Some(watched) = self.groups.get_mut(group) else { continue };
             watched.failure = answer.as_ref().err().map(|why| not_known(broker, why));
-            let Ok((habit, retries)) = answer else { continue };
-            if habit == Habit::Pops || habit == Habit::Unknown && cause != Cause::Hosted {
-                let was_synced = veil.is_late || watched.asked.is_some();
-                let new = || if was_synced { Trail::from_start() } else { Trail::default() };
-                watched.trail.get_or_insert_with(new).note(now, committed, retries);
-            } else {
-                watched.trail = None;
-            }
+            let Ok(habit) = answer else { continue };
+            let first = if veil.is_late || watched.asked.is_some() { Hold::Rewind } else { Hold::Stay };
+            watched.hold = (habit != Habit::Pulls).then(|| watched.hold.unwrap_or(first));
             (watched.habit, watched.asked) = (habit, Some((now, committed.clone())));
         }
     }
@@ -149,12 +161,17 @@ impl Hidden {
 
     /// Groups that are held back.
     pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
-        self.groups.iter().filter(|(_, watched)| watched.trail.is_some()).map(|(group, _)| group)
+        self.groups.iter().filter(|(_, watched)| watched.hold.is_some()).map(|(group, _)| group)
     }
 
-    /// The trail of a group that is held back.
-    pub(super) fn trail(&self, group: &str) -> Option<&Trail> {
-        self.groups.get(group)?.trail.as_ref()
+    pub(super) fn hold(&self, group: &str) -> Option<Hold> {
+        self.groups.get(group)?.hold
+    }
+
+    pub(super) fn note_rewound(&mut self, group: &str) {
+        if let Some(Watched { hold: Some(hold), .. }) = self.groups.get_mut(group) {
+            *hold = Hold::Stay;
+        }
     }
 
     /// Reason why it is not known how a group consumes.
@@ -164,13 +181,14 @@ impl Hidden {
 
     /// Reason why a group is held back.
     pub(super) fn reported(&self, broker: &str, group: &str) -> Option<String> {
-        self.trail(group)?;
+        self.hold(group)?;
         let why = match self.cause? {
             Cause::RocksDb => format!("{broker} keeps acknowledgements in RocksDB (popConsumerKVServiceEnable)"),
+            Cause::OpenRocksDb => format!("{broker} may have acknowledgements in RocksDB (popConsumerKVServiceInit)"),
             Cause::Refused => format!("{broker} refuses to show its settings, timer topic, revive log or retries"),
             Cause::Hosted => "a hosted instance does not show acknowledgements".to_owned(),
         };
-        Some(format!("it may pop, so it stays at least 12 hours behind and a move repeats those messages: {why}"))
+        Some(format!("it may pop, so its offsets do not advance and a move repeats its messages: {why}"))
     }
 }
 

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use causeway_core::link::GroupTopic;
 use causeway_core::topic::QueueId;
 use causeway_rocketmq::stub::{Fault, Stub, StubOptions};
 use causeway_rocketmq::wire::code::{request, response};
@@ -8,9 +9,8 @@ use causeway_rocketmq::{ClientSettings, Hosted};
 use serde_json::json;
 
 use super::*;
-use crate::offsets::groups::TopicQueue;
-use crate::offsets::pops::trail::LONGEST_INVISIBLE;
-use crate::offsets::pops::{Committed, Pops};
+use crate::offsets::groups::{Comparison, GroupLook, TargetOffsets, TopicQueue};
+use crate::offsets::pops::{Committed, Pops, rewound};
 
 const RETRIES: &str = "%RETRY%g_orders";
 
@@ -73,20 +73,24 @@ impl Source {
 }
 
 #[tokio::test]
-async fn a_group_that_may_pop_into_rocksdb_advances_only_over_what_must_be_finished() {
+async fn a_group_that_may_pop_into_rocksdb_never_advances() {
     let mut source = Source::with_rocksdb().await;
-    assert_eq!((source.consumed().await, source.pops.is_unproven("g", "stub")), (Some(0), true));
+    assert_eq!((source.consumed().await, source.pops.may_stay("g", "stub")), (Some(0), true));
     assert!(source.pops.reported("g").unwrap().contains("popConsumerKVServiceEnable"));
     source.commit("orders", 150);
-    assert_eq!(source.consumed_after(LONGEST_INVISIBLE).await, Some(100));
+    for days in [1, 2, 30] {
+        assert_eq!(source.consumed_after(Duration::from_hours(24 * days)).await, Some(0), "after {days} days");
+    }
+}
 
-    source.stub.store().create_topic(RETRIES, 1);
-    source.stub.store().append(RETRIES, 0, b"x", b"").unwrap();
-    source.commit(RETRIES, 0);
-    assert_eq!(source.consumed_after(LONGEST_INVISIBLE * 3).await, Some(100), "a retry waits");
-    source.commit(RETRIES, 1);
-    assert_eq!(source.consumed_after(LONGEST_INVISIBLE * 4).await, Some(100), "the retry may be invisible");
-    assert_eq!(source.consumed_after(LONGEST_INVISIBLE * 5).await, Some(150));
+#[tokio::test]
+async fn a_broker_that_has_left_rocksdb_may_still_have_open_messages_there() {
+    let mut source = Source::new("popConsumerKVServiceInit=true\npopConsumerKVServiceEnable=false", None).await;
+    // It has no counter of acknowledgements. That of read messages counts pops again, so it is no sign.
+    source.answer(request::VIEW_BROKER_STATS_DATA, response::SYSTEM_ERROR);
+    source.answer(request::VIEW_BROKER_STATS_DATA, response::SUCCESS);
+    assert_eq!(source.consumed().await, Some(0));
+    assert!(source.pops.reported("g").unwrap().contains("popConsumerKVServiceInit"));
 }
 
 #[tokio::test]
@@ -122,8 +126,36 @@ async fn a_group_that_begins_to_pop_goes_back() {
     assert_eq!(source.consumed().await, Some(100));
     source.commit("orders", 150);
     source.answer(request::VIEW_BROKER_STATS_DATA, response::SUCCESS);
-    assert_eq!((source.consumed_after(WHILE_MOVING).await, source.pops.is_unproven("g", "stub")), (Some(0), false));
+    assert_eq!((source.consumed_after(WHILE_MOVING).await, source.pops.may_stay("g", "stub")), (Some(0), false));
+    source.pops.note_rewound("g");
     assert_eq!(source.consumed_after(WHILE_RESTING * 2).await, Some(0), "brokers forget their counters");
+    assert!(source.pops.may_stay("g", "stub"), "an operator can place it again");
+}
+
+#[test]
+fn a_group_is_rewound_once_the_target_shows_it_in_every_topic() {
+    let look = |topic: &str, found, failure: Option<&str>| {
+        let standings = vec![TargetOffsets {
+            place: place(topic),
+            found: Some(found),
+            wanted: 0,
+            committed: 100,
+            reached: 0,
+            clear: 0,
+            consumed: Vec::new(),
+            retired: Vec::new(),
+            passed: 0..0,
+            is_passed_exact: false,
+            unconsumed: None,
+        }];
+        let look = GroupLook { standings, failure: failure.map(str::to_owned), ..GroupLook::default() };
+        (GroupTopic { group: "g".to_owned(), topic: topic.to_owned() }, look)
+    };
+    for (found, failure, expected) in [(0, None, 1), (100, None, 0), (0, Some("a queue is unknown"), 0)] {
+        let groups = [look("orders", found, failure), look("refunds", 0, None)].into();
+        let comparison = Comparison { groups, ..Comparison::default() };
+        assert_eq!(rewound(&comparison, &["g".to_owned()].into()).count(), expected, "{found} {failure:?}");
+    }
 }
 
 #[tokio::test]
@@ -149,15 +181,17 @@ async fn nothing_is_synced_until_the_broker_has_answered() {
 }
 
 #[tokio::test]
-async fn a_retry_topic_shows_that_a_group_pops_at_a_hosted_instance() {
-    let hosted = || Some(Hosted { topics: ["orders".to_owned()].into(), groups: [("g".to_owned(), [].into())].into() });
-    let mut source = Source::new("", hosted()).await;
+async fn a_group_of_a_hosted_instance_advances_only_while_it_is_known_to_pull() {
+    let hosted = Hosted { topics: ["orders".to_owned()].into(), groups: [("g".to_owned(), [].into())].into() };
+    let mut source = Source::new("", Some(hosted)).await;
+    assert_eq!((source.consumed().await, source.pops.may_stay("g", "stub")), (Some(0), true), "nobody is connected");
+    source.commit("%RETRY%g", 0);
     assert_eq!(source.consumed().await, Some(100));
+
     source.stub.store().create_topic(RETRIES, 1);
     source.commit("orders", 150);
-    assert_eq!((source.consumed().await, source.pops.is_unproven("g", "stub")), (Some(0), false));
-
-    let mut source = Source::new("", hosted()).await;
-    source.pops.note_popping("g".to_owned());
-    assert_eq!((source.consumed().await, source.pops.is_unproven("g", "stub")), (Some(0), true));
+    tokio::time::pause();
+    tokio::time::advance(WHILE_MOVING).await;
+    tokio::time::resume();
+    assert_eq!((source.consumed().await, source.pops.may_stay("g", "stub")), (Some(0), false));
 }

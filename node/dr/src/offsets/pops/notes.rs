@@ -166,7 +166,7 @@ impl Notes {
             Err(error) => return Err(error.into()),
         }
         self.settings.refresh(client, broker).await?;
-        if self.settings.cause() == Some(Cause::RocksDb) {
+        if self.settings.has_rocksdb() {
             *self = Self { settings: std::mem::take(&mut self.settings), ..Self::default() };
             return Ok(());
         }

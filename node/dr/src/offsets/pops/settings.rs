@@ -25,11 +25,12 @@ impl Settings {
         }
         let limits = client.broker_limits(broker).await?;
         let cause = match &limits {
-            Some(limits) => (limits.hides_pops == Some(true)).then_some(Cause::RocksDb),
+            Some(limits) if limits.hides_pops == Some(true) => Some(Cause::RocksDb),
+            Some(limits) => limits.has_pop_store.then_some(Cause::OpenRocksDb),
             None => Some(Cause::Refused),
         };
-        let is_new = self.read_at.is_some() && self.cause != cause;
-        self.has_switched = cause == Some(Cause::RocksDb) && (is_new || self.has_switched);
+        let is_new = self.read_at.is_some() && !self.has_rocksdb();
+        self.has_switched = cause.is_some_and(Cause::is_rocksdb) && (is_new || self.has_switched);
         self.pops_by_default = limits.is_some_and(|limits| limits.pops_by_default);
         (self.cause, self.read_at) = (cause, Some(Instant::now()));
         Ok(())
@@ -38,6 +39,10 @@ impl Settings {
     /// Reason why the settings do not prove that all pops are noted.
     pub(super) fn cause(&self) -> Option<Cause> {
         self.cause
+    }
+
+    pub(super) fn has_rocksdb(&self) -> bool {
+        self.cause.is_some_and(Cause::is_rocksdb)
     }
 
     pub(super) fn veil(&self, cause: Option<Cause>) -> Option<Veil> {

@@ -1,15 +1,14 @@
-//! Asks a broker that hides its pops whether a group pops or pulls, and how its retries stand.
+//! Asks a broker that hides its pops whether a group pops or pulls.
 
 use std::collections::BTreeSet;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_replication::request_error::code_of;
 use causeway_replication::topic_name::RETRY_PREFIX;
-use causeway_rocketmq::{Client, Error, Queue};
+use causeway_rocketmq::{Client, Error};
 
 use crate::offsets::groups::Offsets;
 use crate::offsets::pops::hidden::Cause;
-use crate::offsets::pops::trail::Retries;
 use crate::offsets::pops::{SEPARATORS, retried_topic};
 
 /// How a group consumes. A later variant outweighs an earlier one.
@@ -46,24 +45,15 @@ pub(super) struct Question<'a> {
 
 impl Question<'_> {
     /// Adds what the broker shows now to the known habit.
-    pub(super) async fn ask(&self, known: Habit) -> Result<(Habit, Retries), Error> {
-        let retries = self.retry_queues().await?;
-        let habit = match () {
-            () if !retries.is_empty() || self.modes.popping.contains(self.group) => Habit::Pops,
+    pub(super) async fn ask(&self, known: Habit) -> Result<Habit, Error> {
+        Ok(match () {
+            () if self.modes.popping.contains(self.group) || self.has_popped_retries().await? => Habit::Pops,
             () if self.modes.ordered.contains(self.group) && !(self.is_push() && self.modes.pops_by_default) => {
                 Habit::Pulls
             }
             () if known == Habit::Pops => known,
             () => self.habit().await?.max(known),
-        };
-        let mut ends = 0_i64;
-        for (queue, committed) in retries {
-            match told(self.client.maximum_offset(&queue).await)? {
-                Some(end) if end <= committed => ends = ends.saturating_add(end),
-                _ => return Ok((habit, Retries::Open)),
-            }
-        }
-        Ok((habit, Retries::Popped(ends)))
+        })
     }
 
     async fn habit(&self) -> Result<Habit, Error> {
@@ -104,23 +94,18 @@ impl Question<'_> {
             .collect()
     }
 
-    /// Queues into which the broker puts the popped messages that were not acknowledged, with the group's offsets.
-    async fn retry_queues(&self) -> Result<Vec<(Queue, i64)>, Error> {
-        let Self { client, broker, group, .. } = *self;
-        let listed = self.committed.iter().filter(|(place, _)| retried_topic(group, &place.topic).is_some());
-        let mut queues = Vec::from_iter(listed.map(|(place, offset)| (place.queue(), *offset)));
+    /// True if it has a topic into which the broker puts the popped messages that were not acknowledged.
+    async fn has_popped_retries(&self) -> Result<bool, Error> {
+        let Self { client, group, .. } = *self;
         // A hosted instance lists only the offsets of named topics.
         for topic in self.topics().into_iter().filter(|_| self.cause == Cause::Hosted) {
             for separator in SEPARATORS {
-                let route = told(client.route(&format!("{RETRY_PREFIX}{group}{separator}{topic}")).await)?;
-                let all = route.map(|route| route.readable_queues()).unwrap_or_default();
-                for queue in all.into_iter().filter(|queue| *queue.broker == *broker) {
-                    let offset = told(client.group_offset(&queue, group).await)?.flatten();
-                    queues.push((queue, offset.unwrap_or(0)));
+                if told(client.route(&format!("{RETRY_PREFIX}{group}{separator}{topic}")).await)?.is_some() {
+                    return Ok(true);
                 }
             }
         }
-        Ok(queues)
+        Ok(self.committed.keys().any(|place| retried_topic(group, &place.topic).is_some()))
     }
 }
 
