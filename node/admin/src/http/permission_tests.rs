@@ -2,12 +2,13 @@
 
 use actix_web::http::{Method, StatusCode};
 use causeway_core::command::Command;
+use causeway_core::stream::StreamSpec;
 use causeway_core::user::{NamePattern, Role, UserSpec};
 use serde_json::{Value, json};
 
 use crate::http::auth::token_hash;
 use crate::server::router_tests::{Ask, run};
-use crate::tests::{Fixture, create_link, create_orders, name};
+use crate::tests::{Fixture, create_link, create_orders, name, orders};
 
 /// Columns of [`MATRIX`]: users with all streams, then those restricted to `orders*`.
 const USERS: [(&str, Role, bool); 6] = [
@@ -183,8 +184,13 @@ async fn who_is_limited_to_some_streams_sees_no_trace_of_others() {
         Ask(Method::POST, "/v1/streams", Some(body), &headers)
     };
     let named = Ask(Method::POST, "/v1/streams", Some(create_orders("payments")), &headers);
-    let refused = run(&fixture, vec![twin("payments"), named]).await;
-    assert_eq!([refused[0].0, refused[1].0], [StatusCode::CONFLICT, StatusCode::FORBIDDEN]);
+    // The user may name this topic, and a stream of others copies it.
+    let mut spec = StreamSpec { name: name("payments-eu"), ..orders().spec };
+    (spec.source.topic, spec.target.topic) = ("orders-eu".to_owned(), "orders-eu".to_owned());
+    fixture.cluster.apply(Command::create_stream(spec));
+    let refused = run(&fixture, vec![twin("orders-eu"), named, twin("payments")]).await;
+    let statuses = [refused[0].0, refused[1].0, refused[2].0];
+    assert_eq!(statuses, [StatusCode::CONFLICT, StatusCode::FORBIDDEN, StatusCode::FORBIDDEN]);
     assert!(!refused[0].2.to_string().contains("payments"), "{}", refused[0].2);
     for (_, _, body) in run(&fixture, vec![get("/v1/streams"), get("/v1/status"), get("/v1/instances")]).await {
         let text = body.to_string();

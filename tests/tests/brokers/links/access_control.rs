@@ -276,3 +276,30 @@ fn a_link_needs_the_policies_of_the_guide() {
     fixture.run(&["link", "switchover", "dr", "--to", "primary", "--route-seconds", "2"]);
     assert!(fixture.source.admin().sends(&shop, SOURCE));
 }
+
+mod soak {
+    use super::super::{READINESS, check};
+    use super::*;
+
+    #[test]
+    fn a_link_that_may_not_read_delayed_messages_is_made_and_counts_them() {
+        let (fixture, causeway) = (fixture(), guide::user());
+        for (name, cluster) in [("primary", &fixture.source), ("standby", &fixture.target)] {
+            cluster.admin().create_user(&causeway);
+            ["link", "lists"].into_iter().for_each(|part| guide::grant(cluster, part));
+            fixture.node.register(name, &as_user(cluster, &causeway));
+        }
+        fixture.source.admin().deny(&causeway, &[("Topic:SCHEDULE_TOPIC_XXXX", &["Sub"])]);
+        let mut delayed = messages(ORDERS..ORDERS + 10);
+        delayed.iter_mut().for_each(|message| message.properties.extend([("DELAY".to_owned(), "18".to_owned())]));
+        java::send(&fixture.source.access(), SOURCE, &delayed);
+
+        fixture.run(&["link", "create", "dr", "--from", "primary", "--to", "standby"]);
+        wait(&fixture.node, LINK, "the stream", |link| link["figures"]["streams"] == 1);
+        fixture.wait("dr.orders", ORDERS);
+        let readiness = wait(&fixture.node, READINESS, "the count of delayed messages", |readiness| {
+            check(readiness, "delayed").to_string().contains("10 messages are not due yet; they are not copied")
+        });
+        assert_eq!(readiness["verdict"], "at_risk", "{readiness:#}");
+    }
+}
