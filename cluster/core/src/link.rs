@@ -314,6 +314,8 @@ extensions! {
         826 => moves: Vec<Arc<moves::MoveRecord>>,
         /// By topic and source instance: the dead letters of removed streams that have no successor yet.
         920 => left_letters: SharedMap<(String, Name), LeftLetters>,
+        /// By the start of a failover in `moves`: the number of delayed messages that it could not deliver.
+        921 => undelivered: BTreeMap<Timestamp, u64>,
     }
 }
 

@@ -126,7 +126,7 @@ pub struct Unopened {
     pub is_usable: bool,
 }
 
-/// Commands that end operations. Each is ignored if the link has moved on.
+/// Commands that end operations, or report their results. Each is ignored if the link has moved on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OperationCommand {
     /// The deadline of the switchover that began then has passed.
@@ -141,4 +141,6 @@ pub enum OperationCommand {
     GiveUp { link: LinkId, since: Timestamp, rest: Unopened },
     /// Reports a later attempt at an [`Unopened`] primary. No `rest` means that it is open.
     Reopened { link: LinkId, version: u64, rest: Option<Unopened> },
+    /// The failover that began then could not deliver so many delayed messages at the new primary.
+    Undelivered { link: LinkId, began: Timestamp, messages: u64 },
 }

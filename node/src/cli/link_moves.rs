@@ -73,8 +73,17 @@ fn between(from: Timestamp, to: Timestamp) -> String {
     seconds(approximate(u64::try_from(to.0.saturating_sub(from.0)).unwrap_or(0)) / 1_000.0)
 }
 
+/// Names the delayed messages that a failover has left to the lost instance.
+pub(super) fn undelivered(MoveRecordView { from, to, undelivered_messages, .. }: &MoveRecordView) -> Option<String> {
+    let count = (*undelivered_messages)?;
+    Some(format!(
+        "delayed messages that {to} could not take: up to {count}; they arrive only if {from} returns, and the log has \
+         their keys"
+    ))
+}
+
 fn show(screen: &mut Screen, record: &MoveRecordView, is_latest: bool) {
-    let MoveRecordView { kind, from, to, began, steps, opened, ended, lost_seconds, plan, roll_call } = record;
+    let MoveRecordView { kind, from, to, began, steps, opened, ended, lost_seconds, plan, roll_call, .. } = record;
     let at = time(*began);
     screen.line(match kind {
         OperationKind::Switchover => format!("switchover from {from} to {to} at {at}"),
@@ -93,6 +102,9 @@ fn show(screen: &mut Screen, record: &MoveRecordView, is_latest: bool) {
     }
     if *kind == OperationKind::Failover {
         field("lost", lost_seconds.map_or_else(|| UNKNOWN.to_owned(), |age| format!("at most the last {age} s")));
+    }
+    if let Some(sentence) = undelivered(record) {
+        field("also lost", sentence);
     }
     if let Some(PlanRecord { findings, not_copied_messages, skipped_messages, repeated_messages, .. }) = plan {
         let [behind, skipped, repeated] = [*not_copied_messages, *skipped_messages, *repeated_messages].map(or_unknown);

@@ -66,6 +66,9 @@ fn reported(session: &mut Session, name: &str) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
+/// Time for which the result of a failover waits for the count of its undelivered delayed messages.
+const DELIVERY_WAIT: Duration = Duration::from_secs(5);
+
 /// Shows each step until producers can continue. Ctrl-C ends only the display, not the operation. Fails if the
 /// operation was turned back.
 fn follow(session: &mut Session, name: &str, to: &Name, is_abort: bool) -> Result<Exit, Failure> {
@@ -144,9 +147,25 @@ fn tell_applications(session: &mut Session, link: &Name, primary: &Name) {
             session.screen.remark(format!("start applications that do not follow with these name servers: {servers}"));
         }
     }
-    let moves = session.api.get(&format!("{}/moves", path(link.as_str())));
-    let latest =
-        moves.and_then(|answer| session.api.read::<MoveList>(&answer)).unwrap_or_default().items.into_iter().next();
+    let read = |session: &Session| {
+        let moves = session.api.get(&format!("{}/moves", path(link.as_str())));
+        moves.and_then(|answer| session.api.read::<MoveList>(&answer)).unwrap_or_default().items.into_iter().next()
+    };
+    let is_delivering = |latest: &Option<MoveRecordView>| {
+        let running = latest.as_ref().filter(|record| record.ended.is_none());
+        running.and_then(|record| record.steps.last()).is_some_and(|last| last.step == OperationStep::Delivering)
+    };
+    let (mut latest, until) = (read(session), Instant::now() + DELIVERY_WAIT);
+    while is_delivering(&latest) && Instant::now() < until {
+        std::thread::sleep(INTERVAL);
+        latest = read(session);
+    }
+    if is_delivering(&latest) {
+        session.screen.remark(format!("delayed messages are still being delivered: causeway link moves {link}"));
+    }
+    if let Some(sentence) = latest.as_ref().and_then(super::link_moves::undelivered) {
+        session.screen.remark(sentence);
+    }
     if let Some(MoveRecordView { kind: OperationKind::Failover, from, began, lost_seconds: Some(lost @ 1..), .. }) =
         latest
     {

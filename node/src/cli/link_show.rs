@@ -36,7 +36,7 @@ pub(super) fn show(session: &mut Session, name: &str, all: bool) -> Result<Exit,
     let most = if all { usize::MAX } else { LISTED };
     let is_cut = streams.len().max(link.left_out.len()).max(link.gone.len()) > most;
     for (title, text) in details(&link, &streams, most) {
-        session.screen.field(title, 12, &text);
+        session.screen.field(title, 13, &text);
     }
     let mut table = Table::new(vec![
         Column::left("TOPIC"),
@@ -107,7 +107,10 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     if link.undecided {
         let other = if link.primary == link.source { &link.target } else { &link.source };
         let decide = format!("causeway link stranded {}", link.name);
-        rows.push(("stranded", format!("a failover left messages stranded on {other}; action needed: {decide}")));
+        rows.push((
+            "stranded",
+            format!("a failover may have left messages stranded on {other}; action needed: {decide}"),
+        ));
     }
     rows.extend(link.operation.as_ref().map(|operation| ("operation", link_operation::line(operation))));
     if let Some(operation) = &link.operation {
@@ -139,7 +142,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
     }
     let has_own_letters = link.by_default.contains(&Protection::DeadLetters);
     let letters = link.dead_letters.as_ref().filter(|_| !has_own_letters);
-    for (title, groups) in [("groups", link.groups.as_ref()), ("dead letter", letters)] {
+    for (title, groups) in [("groups", link.groups.as_ref()), ("dead letters", letters)] {
         let Some(groups) = groups else { continue };
         let kept = if groups.include.is_empty() { "none".to_owned() } else { joined(&groups.include) };
         let without =
@@ -147,7 +150,7 @@ fn details(link: &LinkView, streams: &[StreamView], most: usize) -> Vec<(&'stati
         rows.push((title, format!("{kept}{without}")));
     }
     if has_own_letters {
-        rows.push(("dead letter", "of the groups that consume its topics".to_owned()));
+        rows.push(("dead letters", "those of the groups that consume its topics".to_owned()));
     }
     if link.delayed {
         rows.push(("delayed", "copied before they are due".to_owned()));

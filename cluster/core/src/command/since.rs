@@ -3,6 +3,7 @@
 use super::{AUDITED_SINCE, Command, fits_v6};
 use crate::extension;
 use crate::link::RecoveryCommand;
+use crate::operation::OperationCommand;
 use crate::site::SiteCommand;
 use crate::stream::ENDS_SINCE;
 use crate::version::LAST_FROZEN_VERSION;
@@ -84,6 +85,7 @@ impl Command {
             | Self::CopyBack { .. }
             | Self::Site(_)
             | Self::Bus(_) => 6,
+            Self::Operation(OperationCommand::Undelivered { .. }) => 9,
             Self::WithDeadline { .. }
             | Self::Operation(_)
             | Self::Chore(_)

@@ -152,6 +152,13 @@ impl Link {
         moves.drain(..moves.len().saturating_sub(MAXIMUM_MOVES));
     }
 
+    /// Notes the delayed messages that a failover has left to the lost instance, for as long as it has a record.
+    pub(crate) fn record_undelivered(&mut self, began: Timestamp, messages: u64) {
+        let recorded = Vec::from_iter(self.extensions.moves.iter().map(|record| record.began));
+        self.extensions.undelivered.insert(began, messages);
+        self.extensions.undelivered.retain(|began, _| recorded.contains(began));
+    }
+
     /// Adds the current step to the latest record, or ends that.
     pub(crate) fn record_step(&mut self, now: Timestamp) {
         let last = self.extensions.moves.last_mut().filter(|record| record.ended.is_none());

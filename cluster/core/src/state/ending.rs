@@ -83,7 +83,8 @@ impl State {
     pub(super) fn end_operation(&mut self, command: &OperationCommand, entry: Entry) -> Result<Outcome, Refusal> {
         let (OperationCommand::Expire { link, .. }
         | OperationCommand::GiveUp { link, .. }
-        | OperationCommand::Reopened { link, .. }) = command;
+        | OperationCommand::Reopened { link, .. }
+        | OperationCommand::Undelivered { link, .. }) = command;
         let Some(mut link) = self.link_by_id(*link).cloned() else { return Ok(Outcome::Done) };
         let name = link.spec.name.clone();
         match command {
@@ -109,6 +110,10 @@ impl State {
                     }
                     self.links.insert(name, link);
                 }
+            }
+            OperationCommand::Undelivered { began, messages, .. } => {
+                link.record_undelivered(*began, *messages);
+                self.links.insert(name, link);
             }
         }
         Ok(Outcome::Done)

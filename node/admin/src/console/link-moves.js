@@ -49,6 +49,10 @@ function record(link, move, isLatest) {
       [t("Began"), format.dateTime(began)],
       [t("Open to producers after"), opened === null ? notOpened : between(began, opened), format.joined(...took)],
       kind === "failover" && [t("Maximum age of lost messages"), format.duration(lost)],
+      move.undelivered_messages && [
+        t("Delayed messages that arrive only if {} returns", from),
+        t("up to {}", format.count(move.undelivered_messages)),
+      ],
       plan && [t("Consumed again, by the plan"), format.messages(plan.repeated_messages)],
       plan && [t("Skipped, by the plan"), format.messages(plan.skipped_messages)],
       plan?.findings.length > 0 && [

@@ -137,6 +137,10 @@ function failOverStep({ overview, item, failover, hasFailedOver }) {
   const after = paragraph(
     t("{} takes producers.", item.primary),
     since && [" ", t("Messages that {} stored after {} may be stranded there.", failover.from, since)],
+    failover?.undelivered_messages && [
+      " ",
+      t("Up to {} delayed messages arrive only if {} returns.", failover.undelivered_messages, failover.from),
+    ],
   );
   const canStart =
     may("operator") &&

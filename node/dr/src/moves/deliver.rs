@@ -1,16 +1,17 @@
 //! Delivers the delayed messages that a lost instance had not delivered to the instance that takes over.
 //!
-//! Safe to repeat: messages that are already there are skipped. Any that could not be delivered arrive when the lost
-//! instance is back and delivers them.
+//! Safe to repeat: messages that are already there are skipped. Any that could not be delivered are counted in the
+//! record of the move. They arrive when the lost instance is back and delivers them.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
 
+use causeway_core::command::Command;
 use causeway_core::delayed::{DELAY_TOPICS, delivered_topic, finished_topic, storage_topic};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::link::Link;
-use causeway_core::operation::Operation;
+use causeway_core::operation::{Operation, OperationCommand};
 use causeway_core::state::State;
 use causeway_core::stream::Stream;
 use causeway_replication::ports::Queue as _;
@@ -52,6 +53,7 @@ pub(crate) struct Delivery {
     finished: Finished,
     given: u64,
     present: u64,
+    /// An upper bound: brokers rewrite long timers, and a message that cannot be read may have been due long ago.
     impossible: u64,
 }
 
@@ -103,6 +105,11 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             }
         }
         let Delivery { given, present, impossible, .. } = *giving;
+        let report = OperationCommand::Undelivered { link: link.id, began: operation.began, messages: impossible };
+        let report = Command::Operation(report);
+        if impossible > 0 && report.since() <= view.cluster_version {
+            self.proposer.propose(report).await.map_err(|error| error.to_string())?;
+        }
         tracing::info!(link = %link.spec.name, %from, %to, given, present, impossible, "delayed messages were given");
         Ok(())
     }
@@ -179,7 +186,7 @@ impl Delivery {
     /// Reads once, and delivers those messages.
     async fn go_on(&mut self, recipient: &Recipient<'_>) -> Result<(), RequestError> {
         let Some(pass) = self.passes.front_mut() else { return Ok(()) };
-        let (mut records, next) = pass.read(recipient.client()).await?;
+        let (mut records, next, unread) = pass.read(recipient.client()).await?;
         let (is_first, end) = (pass.is_first, pass.end);
         if *pass.queue.topic == *finished_topic(recipient.lost) {
             records.iter().for_each(|record| self.finished.add(&record.body));
@@ -189,6 +196,7 @@ impl Delivery {
             let ahead = recipient.clock_ahead(&pass.queue.broker);
             records.retain(|record| !self.finished.holds(record, ahead));
             self.give(&records, recipient).await?;
+            self.impossible = self.impossible.saturating_add(unread);
         }
         if let Some(pass) = self.passes.front_mut() {
             pass.next = next;
@@ -311,15 +319,16 @@ impl Pass {
         Ok(Self { queue, next: bounds.minimum, end: bounds.maximum, is_first: false, silences: 0 })
     }
 
-    /// Reads the next records. Also returns the offset after them.
-    async fn read(&mut self, client: &Client) -> Result<(Vec<Record>, i64), RequestError> {
+    /// Reads the next records. Also returns the offset after them, and the number of unreadable ones before them.
+    async fn read(&mut self, client: &Client) -> Result<(Vec<Record>, i64, u64), RequestError> {
         let queue = TargetQueue { client: client.clone(), queue: self.queue.clone() };
         let read = queue.read(self.next, PULL, Duration::ZERO).await?;
         let mut records = read.records;
         records.retain(|record| record.queue_offset < self.end);
         let behind = records.last().map(|last| last.queue_offset.saturating_add(1));
         let found = records.first().map_or(self.end, |first| first.queue_offset);
-        if found > self.next.max(read.bounds.minimum) {
+        let unread = u64::try_from(found.saturating_sub(self.next.max(read.bounds.minimum))).unwrap_or(0);
+        if unread > 0 {
             let (topic, next) = (&self.queue.topic, self.next);
             // Busy brokers send the same reply.
             self.silences = self.silences.saturating_add(1);
@@ -330,13 +339,13 @@ impl Pass {
             tracing::error!(%topic, from = next, to = found, "kept messages cannot be read: they are left to the lost instance");
         }
         self.silences = 0;
-        Ok((records, behind.unwrap_or(self.end)))
+        Ok((records, behind.unwrap_or(self.end), unread))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use causeway_core::command::{Command, NewPartition};
+    use causeway_core::command::NewPartition;
     use causeway_core::operation::OperationKind;
     use causeway_core::topic::QueueId;
     use causeway_test_support::replica::{Replica, name};

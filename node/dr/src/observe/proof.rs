@@ -53,6 +53,8 @@ pub struct Proof {
     pub missing: Vec<String>,
     /// True if a topic has too few queues, which is another one.
     pub lacks_queues: bool,
+    /// True if a broker can delay messages only by levels.
+    pub lacks_timers: bool,
     /// Risks, and parts of the proof that could not be made.
     pub warnings: Vec<String>,
     pub hazards: Hazards,

@@ -54,7 +54,8 @@ fn shown(link: &Link, record: &MoveRecord, is_open: bool) -> MoveRecordView {
         items: roll_call.entries.iter().map(|one| entry(link, record, one)).collect(),
     });
     let steps = steps.into_iter().map(|(step, since)| StepRecord { step, since }).collect();
-    MoveRecordView { kind, from, to, began, steps, opened, ended, lost_seconds, plan, roll_call }
+    let undelivered_messages = link.extensions.undelivered.get(&began).copied();
+    MoveRecordView { kind, from, to, began, steps, opened, ended, lost_seconds, undelivered_messages, plan, roll_call }
 }
 
 fn totals(roll_call: &RollCall, role: Role) -> RollTotals {

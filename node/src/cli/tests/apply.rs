@@ -165,7 +165,7 @@ async fn an_objective_is_declared_exported_changed_and_removed() {
         ("export", (Some(30), None), "rpo_seconds: 30"),
         ("link update dr --rto-seconds 10", (Some(30), Some(10)), "is changed"),
         ("link update dr --exclude tests", (Some(30), Some(10)), "is changed"),
-        ("link show dr", (Some(30), Some(10)), "objective   RPO 30 s, RTO 10 s"),
+        ("link show dr", (Some(30), Some(10)), "objective    RPO 30 s, RTO 10 s"),
         ("link update dr --rpo-seconds 0", (Some(30), Some(10)), "--rpo-seconds"),
         ("link update dr --rpo-seconds none", (None, Some(10)), "is changed"),
         ("link update dr --rto-seconds none", (None, None), "is changed"),

@@ -107,3 +107,29 @@ fn a_link_without_options_survives_the_loss_of_a_primary_of_4_9() {
 fn a_link_without_options_survives_the_loss_of_a_primary_of_5_5() {
     survives_the_loss_of_its_primary(Version::V5_5_1);
 }
+
+mod soak {
+    use super::*;
+
+    #[test]
+    fn a_failover_counts_the_timers_that_a_standby_of_4_9_cannot_take() {
+        let mut fixture = Fixture::with_timers(Version::V5_5_1, Version::V4_9_7);
+        link(&fixture, &[]);
+        let tomorrow = Some(("TIMER_DELAY_SEC", "86400".to_owned()));
+        Ledger::default().send(&fixture, ORDERS..ORDERS + 2, tomorrow);
+        let acknowledged_at = now_ms() as f64;
+        wait(&fixture.node, READINESS, "an RPO that covers the timers", |readiness| {
+            let is_named = check(readiness, "delayed").to_string().contains("has no timers");
+            is_named && readiness["verdict"] == "at_risk" && safe_until(readiness) > Some(acknowledged_at)
+        });
+
+        fixture.source.brokers[0].kill9();
+        let failover = ["link", "failover", "dr", "--to", "target", "--force"];
+        let plan = fixture.run(&[&failover[..], &["--dry-run"]].concat());
+        assert!(plan.contains("target has no timers"), "{plan}");
+        let result = fixture.node.command(&failover);
+        let remarks = String::from_utf8_lossy(&result.stderr);
+        assert!(remarks.contains("delayed messages that target could not take: up to 2"), "{remarks}");
+        assert_eq!(fixture.node.get(&format!("{LINK}/moves"))["items"][0]["undelivered_messages"], 2);
+    }
+}

@@ -118,6 +118,10 @@ fn effects(failover: &Move<'_>) -> Vec<String> {
         format!("{from} would be closed to them as soon as it answers"),
         format!("stranded messages would stay at {from} until you decide: causeway link stranded {}", link.spec.name),
     ];
+    let lacks_timers = facts.instances.proof.known().is_some_and(|proof| proof.lacks_timers);
+    if lacks_timers && facts.asker.whole.keeps_delay_topic(link, DELAY_TOPICS[1]) {
+        effects.push(format!("{to} has no timers: messages due after its longest delay level would stay at {from}"));
+    }
     if !link.spec.protects(Protection::DeadLetters) {
         effects.push(format!("dead letters would stay at {from}"));
     }

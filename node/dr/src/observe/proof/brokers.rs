@@ -22,6 +22,7 @@ use crate::links::routes::Tables;
 use crate::text::named;
 
 const PERMISSION: &str = "brokerPermission";
+const TIMERS: &str = "timerWheelEnable";
 const CREATES_GROUPS: &str = "autoCreateSubscriptionGroup";
 
 /// A setting that only brokers with batches of topics have. Their version is costly to ask for.
@@ -96,7 +97,7 @@ impl Subject<'_> {
             let began = Instant::now();
             let settings = self
                 .client
-                .broker_settings(broker, &[PERMISSION, CREATES_GROUPS, DISK_LIMIT, NEWER_THAN_BATCHES])
+                .broker_settings(broker, &[PERMISSION, CREATES_GROUPS, DISK_LIMIT, NEWER_THAN_BATCHES, TIMERS])
                 .await;
             let (round_trip, settings) = (began.elapsed(), settings.ok().flatten());
             let (probe, disk, groups) = tokio::join!(
@@ -162,7 +163,8 @@ struct Answers<'a> {
 impl Answers<'_> {
     fn judge(self, drained: &BTreeSet<Arc<str>>, is_hosted: bool, proof: &mut Proof) {
         let Self { broker, settings, probe, disk, groups } = self;
-        let Proof { problems, warnings, probed, .. } = proof;
+        let Proof { problems, warnings, probed, lacks_timers, .. } = proof;
+        *lacks_timers |= settings.as_ref().is_some_and(|known| known.get(TIMERS).is_none_or(|value| value != "true"));
         let number = |name| settings.as_ref()?.get(name)?.parse::<u32>().ok();
         match number(PERMISSION).map(Permission) {
             Some(permission) if permission.is_readable() && permission.is_writable() => {}
