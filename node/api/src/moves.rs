@@ -34,7 +34,7 @@ pub struct MoveRecordView {
     pub ended: Option<Timestamp>,
     /// Of a failover: maximum age of the messages that were not copied, in seconds; none if it is not known.
     pub lost_seconds: Option<u64>,
-    /// Of a failover: maximum number of delayed messages that the new primary could not take. Left out if none is known.
+    /// Of a failover: maximum number of delayed messages that the new primary could not take. Left out without any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undelivered_messages: Option<u64>,
     /// The last plan before it; none if the node that made it has stopped.
