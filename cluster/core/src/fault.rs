@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error_code::ErrorCode;
+use crate::privacy::Audience;
 use crate::topic::StartPosition;
 
 /// Reason why a partition is stopped. Ranges of queue offsets include `from` and exclude `to`.
@@ -113,11 +114,30 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The text of the fault without anything that can quote a message, for logs.
+    /// The fault without its reason, which can quote the message, unless the audience may read that.
+    #[must_use]
+    pub fn seen_by(&self, audience: Audience) -> Self {
+        let mut fault = self.clone();
+        match &mut fault {
+            Self::DamagedRecord { reason, .. } | Self::BadRecord { reason, .. } | Self::Repeated { reason, .. } => {
+                audience.hide(reason);
+            }
+            Self::SourceGap { .. }
+            | Self::SourceExpired { .. }
+            | Self::SourceRolledBack { .. }
+            | Self::SourceDiverged { .. }
+            | Self::TargetTailGone { .. }
+            | Self::TargetLost { .. }
+            | Self::Panicked { .. }
+            | Self::StoredElsewhere { .. } => {}
+        }
+        fault
+    }
+
+    /// The text of the fault for logs.
     #[must_use]
     pub fn cause(&self) -> String {
-        let text = self.to_string();
-        without_reason(&text).unwrap_or(&text).to_owned()
+        self.seen_by(Audience::Everyone).to_string()
     }
 
     #[must_use]
@@ -134,21 +154,6 @@ impl Fault {
             Self::Panicked { .. } | Self::StoredElsewhere { .. } => ErrorCode::RepeatedFailure,
         }
     }
-}
-
-/// Cuts a text before the reason why a record was refused, which can quote the message. None if it has no such reason.
-///
-/// Conditions are reported, stored and embedded in other sentences as text. All of them name the record as `source
-/// offset N`, and end with the reason after the next colon.
-#[must_use]
-pub fn without_reason(text: &str) -> Option<&str> {
-    const RECORD: &str = "offset ";
-    text.match_indices(RECORD).find_map(|(at, _)| {
-        let (before, rest) = text.split_at(at);
-        let (named, _) = rest.split_once(": ")?;
-        let is_record = before.ends_with("source ") && !named.contains(';');
-        text.get(..at.saturating_add(named.len())).filter(|_| is_record)
-    })
 }
 
 /// An operator's decision about a fault.

@@ -158,16 +158,11 @@ fn shown(site: &AppState, who: &Identity, view: &State, id: &ObjectId) -> Result
         created_at: view.catalog.created_at(id).unwrap_or_default(),
         settings: settings_of(view, &object),
         status: readers
-            .filter_map(|(id, reader)| status::of(view, &site.context.board.letters, id, reader))
-            .map(|status| seen_by(who, status))
+            .filter_map(|(id, reader)| status::of(who.audience(), view, &site.context.board.letters, id, reader))
             .collect(),
         webhook_path: site.webhook_path(who, &object),
         warnings: warnings::of(&object),
     })
-}
-
-pub(crate) fn seen_by(who: &Identity, status: ReaderStatus) -> ReaderStatus {
-    if who.sees_messages() { status } else { status::without_events(status) }
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload, noun: Noun) -> Answer {
@@ -199,7 +194,7 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
     let trial = Command::Bus(BusCommand::Put { object: object.clone(), expected, ends: Offsets::new() });
     if dry_run {
         let (instances, view) = (&site.context.instances, site.context.cluster.view());
-        objects::check(site, who, &view, &object, expected)?;
+        objects::check(who, &view, &object, expected)?;
         if expected.is_none() {
             hosted::expect_own_group(instances, &view, &object).await?;
         }
@@ -215,7 +210,7 @@ async fn put(site: &AppState, who: &Identity, object: Object, expected: Option<u
         effects.extend(tests.into_iter().map(|(_, text)| text));
         return Ok(json(&ObjectPlan { dry_run, effects, failed_tests }));
     }
-    objects::check(site, who, &site.context.cluster.view(), &object, expected)?;
+    objects::check(who, &site.context.cluster.view(), &object, expected)?;
     let warning = objects::source_warning(site, &object).await;
     let given_up = given_up::sentences(site, &trial).await;
     store(site, who, object, expected).await?;
@@ -324,8 +319,7 @@ fn effects_of_decision(
 /// There are at most a few thousand, so the list has one page.
 async fn readers(site: Data<AppState>, who: Identity) -> Answer {
     let view = site.bus_view(&who);
-    let items: Vec<ReaderStatus> =
-        status::all(&view, &site.context.board.letters).map(|status| seen_by(&who, status)).collect();
+    let items: Vec<ReaderStatus> = status::all(who.audience(), &view, &site.context.board.letters).collect();
     Ok(json(&List { items, next: None }))
 }
 

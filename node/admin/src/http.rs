@@ -14,7 +14,6 @@ pub(crate) mod paging;
 pub mod permission;
 pub(crate) mod quota;
 pub mod rate_limit;
-pub(crate) mod reasons;
 pub(crate) mod reverse_proxy;
 pub(crate) mod routing;
 pub mod scope;

@@ -99,7 +99,7 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let query: ListQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    let streams = surveys(&site.context.dr(), &view);
+    let streams = surveys(who.audience(), &site.context.dr(), &view);
     let shown = |link: &Link| {
         let own = streams.get(&link.spec.name).map_or(&[][..], Vec::as_slice);
         shown_with(&site.context.dr(), &view, link, own)
@@ -115,7 +115,7 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer
 pub(crate) fn answer(site: &AppState, who: &Identity, name: &str, status: StatusCode) -> Answer {
     let view = who.view(site.context.cluster.view());
     let link = find(&view, name)?;
-    Ok(versioned(status, link.version, &shown(&site.context.dr(), &view, link)))
+    Ok(versioned(status, link.version, &shown(who.audience(), &site.context.dr(), &view, link)))
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {

@@ -1,6 +1,6 @@
 //! `GET /v1/overview`: totals and one page of streams, once or whenever there are new figures.
 //!
-//! All clients share one survey of the streams. Each only selects its page from it.
+//! All clients of an audience share one survey of the streams. Each only selects its page from it.
 
 mod map;
 
@@ -14,12 +14,13 @@ use causeway_api::overview::{Flow, Map, Overview, OverviewQuery, ShownState, Str
 use causeway_api::status::{RaftStatus, StatusQuery, StreamStatus};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::state::State;
 use causeway_dr::headline::{self, Situation};
 use causeway_dr::health::Observed;
 use causeway_dr::summary;
 use causeway_replication::clock;
-use causeway_runtime::status::survey::survey;
+use causeway_runtime::status::survey::survey_for;
 use causeway_texts::Language;
 
 use crate::cluster::{nodes, status};
@@ -27,10 +28,10 @@ use crate::http::answer::{Answer, Error, json};
 use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
+use crate::http::language;
 use crate::http::permission::Permission;
 use crate::http::routing::Route;
 use crate::http::routing::schema::OverviewEvent;
-use crate::http::{language, reasons};
 use crate::state::AppState;
 use crate::state::looks::{ClientSlot, Row, Sums, Survey};
 use crate::state::shared_status::{STREAMS_A_SECOND, revision};
@@ -65,7 +66,7 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     if !query.watch {
         map::ask_instances(&site, false);
         map::await_answers(&site).await;
-        return Ok(json(&overview(&site, &current(&site), &who, &query)));
+        return Ok(json(&overview(&site, &current(&site, who.audience()), &who, &query)));
     }
     let watcher = Watcher {
         _slot: ClientSlot::take(&site.looks.consoles, &who.user, MAXIMUM_WATCHERS)?,
@@ -102,13 +103,10 @@ impl Watcher {
     async fn next(&mut self) -> Option<Bytes> {
         while !self.site.looks.are_over() {
             map::ask_instances(&self.site, true);
-            let survey = current(&self.site);
+            let who = self.site.identity(&self.credentials)?;
+            let survey = current(&self.site, who.audience());
             if self.sent.replace(survey.taken) != Some(survey.taken) {
-                let who = self.site.identity(&self.credentials)?;
-                let mut overview = serde_json::json!(overview(&self.site, &survey, &who, &self.query));
-                if !who.sees_messages() {
-                    reasons::hide(&mut overview);
-                }
+                let overview = overview(&self.site, &survey, &who, &self.query);
                 return Some(
                     ["event: overview\ndata: ", &language::written(self.language, &overview), "\n\n"].concat().into(),
                 );
@@ -121,8 +119,8 @@ impl Watcher {
 }
 
 /// The latest survey, or a new one if that is too old. A change by a user shows sooner than new figures do.
-fn current(site: &AppState) -> Arc<Survey> {
-    let mut latest = site.looks.survey.lock().unwrap_or_else(PoisonError::into_inner);
+fn current(site: &AppState, audience: Audience) -> Arc<Survey> {
+    let mut latest = site.looks.shared(audience).survey.lock().unwrap_or_else(PoisonError::into_inner);
     let view = site.context.cluster.view();
     let seconds = u32::try_from(view.streams.len() / STREAMS_A_SECOND).unwrap_or(u32::MAX);
     let is_fresh = |survey: &&Arc<Survey>| {
@@ -133,15 +131,15 @@ fn current(site: &AppState) -> Arc<Survey> {
     if let Some(survey) = latest.as_ref().filter(is_fresh) {
         return Arc::clone(survey);
     }
-    Arc::clone(latest.insert(Arc::new(take_survey(site, view))))
+    Arc::clone(latest.insert(Arc::new(take_survey(site, view, audience))))
 }
 
-fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
+fn take_survey(site: &AppState, view: Arc<State>, audience: Audience) -> Survey {
     let (context, at) = (&site.context, clock::now());
-    let surveys = survey(&view, &context.board);
+    let surveys = survey_for(audience, &view, &context.board);
     let history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
     let (statuses, events) =
-        (statuses(context, &view, &history, &surveys, StatusQuery::default(), at), history.events());
+        (statuses(context, &view, &history, &surveys, StatusQuery::default(), at), history.events(audience));
     drop(history);
     let row = |(status, stream): (StreamStatus, &causeway_core::stream::Stream)| {
         let (source, target) = (&status.source, &status.target);
@@ -169,7 +167,7 @@ fn take_survey(site: &AppState, view: Arc<State>) -> Survey {
         .readers
         .iter()
         .filter_map(|(id, reader)| {
-            Some((id.clone(), causeway_bus::status::of(&view, &context.board.letters, id, reader)?.state))
+            Some((id.clone(), causeway_bus::status::of(audience, &view, &context.board.letters, id, reader)?.state))
         })
         .collect();
     let sums = sums(&view, &Vec::from_iter(&rows), &Vec::from_iter(view.links.values()));

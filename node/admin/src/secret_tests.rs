@@ -7,14 +7,18 @@ use actix_web::App;
 use actix_web::body::MessageBody as _;
 use actix_web::http::Method;
 use actix_web::middleware::from_fn;
-use actix_web::test::{TestRequest, call_service, init_service};
+use actix_web::test::{TestRequest, call_and_read_body_json, call_service, init_service};
 use actix_web::web::Data;
 use causeway_api::audit::AuditRecord;
 use causeway_core::bus::{BusCommand, DestinationSpec, Object, ObjectId, Parameter, Setting};
 use causeway_core::command::Command;
-use causeway_core::fault::Fault;
-use causeway_core::ids::{Epoch, InstanceIdentity, NodeId};
+use causeway_core::delivery::ParkedRecord;
+use causeway_core::error_code::ErrorCode;
+use causeway_core::fault::{Fault, Resolution};
+use causeway_core::ids::{Epoch, InstanceIdentity};
 use causeway_core::instance::InstanceSpec;
+use causeway_core::partition::ResolvedFault;
+use causeway_core::run_state::RunState;
 use causeway_core::user::{Role, UserSpec};
 use causeway_rocketmq::stub::{Stub, StubOptions};
 use serde_json::{Value, json};
@@ -26,7 +30,7 @@ use crate::http::identity::Identity;
 use crate::server::router_tests::{Ask, run};
 use crate::server::{access, routes};
 use crate::state::AppState;
-use crate::tests::{Fixture, TOKEN, name};
+use crate::tests::{Fixture, NOW, TOKEN, name};
 
 /// Part of every secret, and of every value of a message.
 const PLANTED: &str = "planted";
@@ -46,7 +50,6 @@ impl Shop {
         let (fixture, broker) = (Fixture::with_two_streams(), Stub::start(StubOptions::default()).await.unwrap());
         broker.store().create_topic("CAUSEWAY_BUS_shop", 4);
         let cluster = &fixture.cluster;
-        cluster.alter(|state| state.cluster_version = 7);
         let instance = InstanceSpec::new(name("here"), name("here"), vec![broker.address()]);
         cluster.apply(Command::put_instance(instance, InstanceIdentity(9), None));
         cluster.apply(Command::Bus(BusCommand::SetAllowList { rules: vec!["*.test".to_owned()], expected: 0 }));
@@ -78,10 +81,7 @@ impl Shop {
         let collection = path.split('/').take(3).collect::<Vec<_>>().join("/");
         let headers: Vec<_> = version.iter().map(|version| ("If-Match", version.as_str())).collect();
         let (method, path) = if version.is_some() { (Method::PUT, path) } else { (Method::POST, &*collection) };
-        let before = self.fixture.cluster.view_now().cluster_version;
         let (status, _, answer) = run(&self.fixture, vec![Ask(method, path, Some(settings), &headers)]).await.remove(0);
-        // The fixture writes every entry with the latest version.
-        self.fixture.cluster.alter(|state| state.cluster_version = before);
         if status.is_success() { Ok(answer["settings"].clone()) } else { Err(answer.to_string()) }
     }
 
@@ -221,7 +221,7 @@ async fn an_sdk_writes_back_what_it_has_read_and_the_secrets_stay() {
 }
 
 #[actix_web::test]
-async fn values_that_version_6_stored_are_hidden_at_once_and_sealed_after_the_upgrade() {
+async fn values_that_version_6_stored_are_hidden_and_sealed_with_the_next_change() {
     let shop = Shop::start().await;
     let cluster = &shop.fixture.cluster;
     shop.target("http", json!({ "url": "https://a.test/" })).await.unwrap();
@@ -271,34 +271,41 @@ async fn values_that_version_6_stored_are_hidden_at_once_and_sealed_after_the_up
             record_by(&Identity::administrator(name("admin")), ("rule.change", &"shop/all"), (&before, &after));
         cluster.apply(Command::Audited { request, command: Box::new(Command::Note) });
     }
-    cluster.apply(Command::NodeStarted { node: NodeId(2), name: name("old"), region: name("here") });
-    let supports = |version| cluster.alter(|state| state.nodes.values_mut().for_each(|node| node.supports = version));
-    cluster.alter(|state| state.cluster_version = 6);
-    supports(6);
     shop.shows_no_secret().await;
-    // A node of version 6 refuses this form, so it cannot be made to store the mask.
-    let headers = json!({ "form": "MASKED_CONSTANT", "value": MASKED });
-    let mixed = json!({ "url": "******", "headers": headers, "method": "PATCH" });
-    assert_eq!(shop.target("http", mixed.clone()).await.unwrap(), mixed);
-    supports(7);
+    assert!(shop.sealed().is_empty());
 
     let kept = json!({ "url": "******", "headers": MASKED, "method": "PUT" });
     assert_eq!(shop.target("http", kept.clone()).await.unwrap(), kept);
-    assert_eq!(shop.target("http", json!({ "url": URL, "headers": HEADERS })).await.unwrap()["headers"], MASKED);
-    assert!(shop.sealed().is_empty(), "a node of version 6 can read all that is stored");
-    assert!(shop.fixture.cluster_state().contains("Bearer planted-1"));
-    for new in [json!(HEADERS.replace('1', "0")), json!({ "secret": "{}" }), json!(r#"{"x-key":"secret:k"}"#)] {
-        let refused = shop.target("http", json!({ "url": "******", "headers": new })).await.unwrap_err();
-        assert!(refused.contains("CWY-0509") && refused.contains("finish-upgrade"), "{refused}");
-    }
-
-    cluster.alter(|state| state.cluster_version = 7);
-    shop.target("http", kept).await.unwrap();
     assert_eq!(shop.sealed(), [r#""Bearer planted-1""#, URL]);
     let records: Vec<AuditRecord> =
         serde_json::from_value(shop.get(TOKEN, "/v1/audit").await["items"].clone()).unwrap();
     assert_eq!(records.iter().filter(|record| record.redacted).count(), steps.len() - 1);
     assert!(records.iter().all(|record| record.is_intact() != record.redacted));
+}
+
+#[actix_web::test]
+async fn a_target_keeps_its_keys_and_its_order_until_a_change_names_them() {
+    let shop = Shop::start().await;
+    let cluster = &shop.fixture.cluster;
+    let put = async |mut target: Value, method: &str| {
+        (target["id"], target["type"], target["concurrency"]) = (json!("t"), json!("http"), json!(4));
+        target["parameters"] = json!({ "url": "https://a.test/", "method": method });
+        let rule = shop.store(RULE, json!({ "bus": "shop", "name": "all", "targets": [target] })).await.unwrap();
+        let view = cluster.view_now();
+        let stored = &view.catalog.rules.values().next().unwrap().spec.targets[0].extensions;
+        let shown = ["keeps_order", "keyed_by_source"].map(|name| rule["targets"][0][name].as_bool());
+        ([stored.keeps_order, stored.keyed_by_source], shown)
+    };
+    assert_eq!(put(json!({}), "POST").await, ([true; 2], [None; 2]));
+    let off = ([false; 2], [Some(false); 2]);
+    assert_eq!(put(json!({ "keeps_order": false, "keyed_by_source": false }), "POST").await, off);
+    assert_eq!(put(json!({}), "PUT").await, off);
+
+    cluster.alter(|state| state.cluster_version = 8);
+    let shown = shop.get(TOKEN, RULE).await["settings"]["targets"][0].clone();
+    assert_eq!((shown["id"].as_str(), shown.get("keeps_order")), (Some("t"), None), "0.3.0 would refuse the field");
+    assert_eq!(put(json!({}), "PATCH").await.0, [false; 2]);
+    assert_eq!(put(json!({ "keeps_order": true }), "PATCH").await.0, [true, false]);
 }
 
 /// The first event of a route that streams.
@@ -308,7 +315,7 @@ async fn first_event(fixture: &Fixture, token: &str, path: &str) -> String {
         init_service(App::new().configure(|config| routes(config, &site)).wrap(from_fn(access::require_token))).await;
     let request = TestRequest::get().uri(path).insert_header(("Authorization", format!("Bearer {token}")));
     let mut body = call_service(&app, request.to_request()).await.into_body();
-    crate::server::look(&site, crate::tests::NOW);
+    crate::server::look(&site, NOW);
     let piece = std::future::poll_fn(|context| Pin::new(&mut body).poll_next(context)).await;
     String::from_utf8(piece.unwrap().unwrap().to_vec()).unwrap()
 }
@@ -321,7 +328,7 @@ async fn only_operators_see_why_a_record_of_a_stream_was_refused() {
     {
         let shop = Shop::start().await;
         let partition = shop.fixture.cluster.view_now().partitions.keys().next().unwrap().clone();
-        assert!(fault.cause().ends_with("source offset 3"));
+        assert!(fault.cause().contains("source offset 3") && !fault.cause().contains(PLANTED));
         shop.fixture.cluster.apply(Command::RaiseFault { partition, epoch: Epoch(1), fault });
         for user in ["viewer", "operator"] {
             let mut answers = Vec::new();
@@ -346,5 +353,49 @@ async fn only_operators_see_why_a_record_of_a_stream_was_refused() {
                 assert_eq!(answer.contains(PLANTED), user == "operator", "{answer}");
             }
         }
+    }
+}
+
+#[actix_web::test]
+async fn the_wording_of_a_reason_does_not_decide_who_sees_it() {
+    let shop = Shop::start().await;
+    let id = shop.fixture.cluster.view_now().partitions.keys().next().unwrap().clone();
+    let gauge = shop.fixture.context().board.partition(&id, Epoch(1), NOW);
+    let site = Data::new(AppState::new(shop.fixture.context()));
+    let app =
+        init_service(App::new().configure(|config| routes(config, &site)).wrap(from_fn(access::require_token))).await;
+    let get = async |user: &str, path: &str, language: &str| {
+        let request = TestRequest::get().uri(path).insert_header(("Authorization", format!("Bearer {user}")));
+        let request = request.insert_header(("Causeway-Language", language)).to_request();
+        call_and_read_body_json::<_, _, Value>(&app, request).await
+    };
+    gauge.set_condition(RunState::Blocked, Some(ErrorCode::BadRecord), Some(format!("{PLANTED} is no tag")), NOW);
+    crate::server::look(&site, NOW);
+    // The second round gets the survey that the first one has left.
+    for user in ["operator", "viewer", "operator", "viewer"] {
+        for (path, part) in [
+            ("/v1/status", "streams"),
+            ("/v1/status", "events"),
+            ("/v1/overview", "streams"),
+            ("/v1/overview", "events"),
+            ("/v1/streams/orders/partitions", "items"),
+        ] {
+            let answer = get(user, path, "en").await;
+            assert_eq!(answer[part].to_string().contains(PLANTED), user == "operator", "{answer}");
+            assert_eq!(answer.to_string().contains(PLANTED), user == "operator", "{answer}");
+        }
+    }
+    assert!(get("viewer", "/v1/streams/orders", "zh").await.to_string().contains("仅 operator 可见"));
+
+    gauge.set_condition(RunState::Blocked, Some(ErrorCode::Unreachable), Some("b:1 is away".to_owned()), NOW);
+    shop.fixture.cluster.alter(|state| {
+        let partition = state.partitions.get_mut(&id).unwrap();
+        partition.parked.push(ParkedRecord { offset: 3, reason: PLANTED.to_owned(), at: NOW });
+        let fault = Fault::DamagedRecord { offset: 4, reason: PLANTED.to_owned() };
+        partition.resolved.push(ResolvedFault { fault, resolution: Resolution::Skip, at: NOW });
+    });
+    for (user, quotes) in [("viewer", 0), ("operator", 2)] {
+        let answer = get(user, "/v1/streams/orders/partitions", "en").await.to_string();
+        assert!(answer.contains("b:1 is away") && answer.matches(PLANTED).count() == quotes, "{answer}");
     }
 }

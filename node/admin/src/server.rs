@@ -318,7 +318,10 @@ pub(crate) fn look(site: &AppState, now: Timestamp) {
     history.look(&view, &site.context.board, now);
     if site.looks.are_wanted() {
         let streams = survey(&view, &site.context.board);
-        site.looks.show(now, statuses(&site.context, &view, &history, &streams, StatusQuery::default(), now));
+        let private = Vec::from_iter(streams.iter().filter_map(|one| one.for_operators(&view, &site.context.board)));
+        let [streams, private] =
+            [streams, private].map(|all| statuses(&site.context, &view, &history, &all, StatusQuery::default(), now));
+        site.looks.show(now, streams, private);
     }
     drop(history);
     site.bus_history.lock().unwrap_or_else(PoisonError::into_inner).sample(&view, now);

@@ -35,7 +35,7 @@ use causeway_core::state::State;
 use causeway_core::stream::{DesiredState, Stream, StreamNetworks, StreamSpec};
 use causeway_core::user::Role;
 use causeway_replication::{clock, namespace};
-use causeway_runtime::status::survey::{StreamSurvey, survey_one};
+use causeway_runtime::status::survey::{StreamSurvey, survey_one_for};
 
 use crate::http::answer::{Answer, Error, check_version, json, required_version, versioned};
 use crate::http::body::{read_json, read_query};
@@ -83,13 +83,13 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn list(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answer {
     let query: ListQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    Ok(json(&paging::page_of(view.streams.iter(), &query, |stream| shown(&site, &view, stream))?))
+    Ok(json(&paging::page_of(view.streams.iter(), &query, |stream| shown(&site, &who, &view, stream))?))
 }
 
 async fn show(site: Data<AppState>, who: Identity, path: Path<String>) -> Answer {
     let view = who.view(site.context.cluster.view());
     let stream = find(&view, &path)?;
-    Ok(versioned(StatusCode::OK, stream.version, &shown(&site, &view, stream)))
+    Ok(versioned(StatusCode::OK, stream.version, &shown(&site, &who, &view, stream)))
 }
 
 async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, payload: Payload) -> Answer {
@@ -114,7 +114,7 @@ async fn create(site: Data<AppState>, who: Identity, request: HttpRequest, paylo
     tracing::info!(stream = %name, "a stream was created");
     let view = site.context.cluster.view();
     let stream = find(&view, name.as_str())?;
-    Ok(versioned(StatusCode::CREATED, stream.version, &shown(&site, &view, stream)))
+    Ok(versioned(StatusCode::CREATED, stream.version, &shown(&site, &who, &view, stream)))
 }
 
 async fn change(
@@ -149,7 +149,7 @@ async fn change(
     tracing::info!(stream = %name, "a stream was changed");
     let view = site.context.cluster.view();
     let stream = find(&view, name.as_str())?;
-    Ok(versioned(StatusCode::OK, stream.version, &shown(&site, &view, stream)))
+    Ok(versioned(StatusCode::OK, stream.version, &shown(&site, &who, &view, stream)))
 }
 
 /// Requires an administrator for choosing the network of an instance, because that bypasses the restrictions of the
@@ -186,7 +186,7 @@ async fn set_desired(
     tracing::info!(stream = %name, ?desired, "a stream was paused or resumed");
     let view = site.context.cluster.view();
     let stream = find(&view, name.as_str())?;
-    Ok(versioned(StatusCode::OK, stream.version, &shown(site, &view, stream)))
+    Ok(versioned(StatusCode::OK, stream.version, &shown(site, who, &view, stream)))
 }
 
 /// Command that starts or pauses a stream.
@@ -254,8 +254,8 @@ pub(crate) fn find<'a>(view: &'a State, name: &str) -> Result<&'a Stream, Error>
     view.streams.get(&name).ok_or(Error::Refused(Refusal::NoSuchStream(name)))
 }
 
-fn shown(site: &AppState, view: &State, stream: &Stream) -> StreamView {
-    let survey: StreamSurvey<'_> = survey_one(view, &site.context.board, stream);
+fn shown(site: &AppState, who: &Identity, view: &State, stream: &Stream) -> StreamView {
+    let survey: StreamSurvey<'_> = survey_one_for(who.audience(), view, &site.context.board, stream);
     let (states, figures) = (status::states(&survey), status::figures(&site.context, &survey, clock::now()));
     with_usual_names(view, StreamView::new(stream, status::condition(&survey), states, figures))
 }

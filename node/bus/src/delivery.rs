@@ -15,6 +15,7 @@ use bytes::Bytes;
 use causeway_core::bus::{BusSpec, Position, Skip, TargetSpec};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
+use causeway_core::privacy::Reason;
 use causeway_core::provenance::REASON_PROPERTY;
 use causeway_replication::read::cursor::behind;
 use causeway_replication::request_error::RequestError;
@@ -102,7 +103,7 @@ struct Unfinished {
     /// Its first offset that is not done.
     offset: i64,
     /// Set if it needs a decision: the end of the offsets, the id of the event, and the reason.
-    stop: Option<(i64, Option<String>, String)>,
+    stop: Option<(i64, Option<String>, Reason)>,
 }
 
 impl<'r> Delivery<'r> {
@@ -248,7 +249,7 @@ impl<'r> Delivery<'r> {
         }
         match stop {
             Some((end, event, why)) => {
-                self.run.stop_at(Skip { queue: lane.name.clone(), offsets: offset..end }, event, &why)
+                self.run.stop_at(Skip { queue: lane.name.clone(), offsets: offset..end }, event, why)
             }
             // Also after a lost lease: the queue must not begin again within this run.
             None => self.run.end.stop(),

@@ -10,6 +10,7 @@ use causeway_core::bus::{Catalog, ObjectId, Parameter, ReaderId, Setting, Target
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
+use causeway_core::privacy::{Reason, one_line};
 use causeway_replication::request_error::RequestError;
 use causeway_rules::transform::Expression;
 use causeway_targets::guard::Guard;
@@ -240,7 +241,7 @@ impl Buses {
 }
 
 pub(crate) fn no_answer(timeout: Duration) -> Outcome {
-    Outcome::again(format_args!("no answer within {} s", timeout.as_secs()))
+    Outcome::again(Reason::public(format!("no answer within {} s", timeout.as_secs())))
 }
 
 /// Takes the settings from the current state: a new sealing key changes them without a restart.
@@ -264,9 +265,7 @@ pub(crate) fn hide_secrets(secrets: &[Zeroizing<String>], text: &str) -> String 
     let addresses = secrets.iter().filter(|secret| secret.starts_with("http"));
     let parts = addresses.flat_map(|url| url.split(['/', '?', '&', '=']).skip(3)).filter(|part| part.len() >= 12);
     let secrets = secrets.iter().map(|secret| secret.as_str()).filter(|secret| !secret.is_empty());
-    causeway_runtime::readers::cause::one_line(
-        &secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)),
-    )
+    one_line(&secrets.chain(parts).fold(text.to_owned(), |text, secret| text.replace(secret, Setting::MASK)))
 }
 
 pub(crate) fn first_fault(faults: Vec<Fault>) -> RequestError {

@@ -255,15 +255,15 @@ impl Target for BusTarget {
 fn outcomes(written: Vec<Written>) -> Vec<Outcome> {
     let outcome = |written| match written {
         Ok(()) => Outcome::Done("stored".into()),
-        Err(NotWritten::Refused(why)) => Outcome::Never(why),
-        Err(NotWritten::Failed(error)) => Outcome::Blocked { code: error.code, why: error.why },
+        Err(NotWritten::Refused(why)) => Outcome::never(why),
+        Err(NotWritten::Failed(error)) => Outcome::Blocked { code: error.code, why: error.why.into() },
     };
     written.into_iter().map(outcome).collect()
 }
 
 async fn test(buses: &Buses, topic: &Endpoint) -> Result<&'static str, Outcome> {
     let Endpoint { instance, topic } = &buses.view().primary_of(topic);
-    let blocked = |error: RequestError| Outcome::Blocked { code: error.code, why: error.why };
+    let blocked = |error: RequestError| Outcome::Blocked { code: error.code, why: error.why.into() };
     let client = buses.topics.client(instance).await.map_err(blocked)?;
     let failed = |error| blocked(buses.topics.failed(instance, &error));
     let queues = match client.refresh_route(topic).await {

@@ -60,7 +60,7 @@ impl Sender {
         let (Opened { target, timeout, batch_size, .. }, began) = (&self.opened, Instant::now());
         let mut outcomes = match tokio::time::timeout(*timeout, target.deliver(events)).await {
             Ok(outcomes) if !outcomes.is_empty() => outcomes,
-            Ok(_) => vec![Outcome::Blocked { code: ErrorCode::Internal, why: "the target gave no outcome".to_owned() }],
+            Ok(_) => vec![Outcome::Blocked { code: ErrorCode::Internal, why: "the target gave no outcome".into() }],
             Err(_) => vec![no_answer(*timeout)],
         };
         if !outcomes.iter().all(Outcome::is_trouble) {
@@ -70,9 +70,7 @@ impl Sender {
         }
         let ((size, grows_at), took, now) = (&mut *self.size(), began.elapsed(), Instant::now());
         match outcomes.iter().find(|outcome| matches!(outcome, Outcome::Split(_))) {
-            Some(split) if events.len() == 1 => {
-                (outcomes, *grows_at) = (vec![Outcome::Never(split.text().to_owned())], now)
-            }
+            Some(split) if events.len() == 1 => (outcomes, *grows_at) = (vec![Outcome::Never(split.reason())], now),
             Some(_) => (*size, *grows_at) = (events.len() / 2, now + HOLD),
             None if took >= *timeout => *size = 1,
             None if took > *timeout / 2 => *size = events.len().div_ceil(2),
@@ -108,7 +106,7 @@ mod tests {
         fn deliver<'a>(&'a self, events: &'a [Event]) -> BoxFuture<'a, Vec<Outcome>> {
             async move {
                 if events.len() > self.0 {
-                    return Outcome::Split("too large".to_owned()).for_all(events.len());
+                    return Outcome::Split("too large".into()).for_all(events.len());
                 }
                 tokio::time::sleep(Duration::from_millis(150) * u32::try_from(events.len()).unwrap()).await;
                 Outcome::Done("".into()).for_all(events.len())

@@ -4,10 +4,10 @@ use causeway_api::bus::{ReaderStatus, StopView};
 use causeway_api::bus_rule::{TargetParameter, TargetType};
 use causeway_core::bus::{Counts, Origin, Reader, ReaderId, Stop};
 use causeway_core::error_code::ErrorCode;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_runtime::dead_letters::Census;
-use causeway_runtime::readers::cause::cause;
 use causeway_runtime::telemetry::{Series, names};
 use causeway_targets::kinds::{Driver, KINDS, Key, Kind, Use};
 
@@ -24,8 +24,8 @@ pub fn kind_of(origin: &Origin) -> &'static str {
 }
 
 /// The status of all sources that read, then of all targets.
-pub fn all(view: &State, letters: &Census) -> impl Iterator<Item = ReaderStatus> {
-    view.readers.iter().filter_map(|(id, reader)| of(view, letters, id, reader))
+pub fn all(audience: Audience, view: &State, letters: &Census) -> impl Iterator<Item = ReaderStatus> {
+    view.readers.iter().filter_map(move |(id, reader)| of(audience, view, letters, id, reader))
 }
 
 /// The types of targets, for forms.
@@ -49,8 +49,9 @@ pub fn target_types() -> Vec<TargetType> {
     KINDS.iter().map(shown).collect()
 }
 
+/// Only operators get the id of an event, and a reason that can quote one.
 #[must_use]
-pub fn of(view: &State, letters: &Census, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> {
+pub fn of(audience: Audience, view: &State, letters: &Census, id: &ReaderId, reader: &Reader) -> Option<ReaderStatus> {
     let (bus, rule, name, kind) = match id {
         ReaderId::Stream(name) => {
             let kind = &view.catalog.target_of(id)?.kind;
@@ -82,7 +83,7 @@ pub fn of(view: &State, letters: &Census, id: &ReaderId, reader: &Reader) -> Opt
         queue: at.queue.clone(),
         from: at.offsets.start,
         until: at.offsets.end,
-        event: event.clone(),
+        event: event.clone().filter(|_| audience == Audience::Operators),
     };
     Some(ReaderStatus {
         bus,
@@ -91,7 +92,7 @@ pub fn of(view: &State, letters: &Census, id: &ReaderId, reader: &Reader) -> Opt
         kind: kind.to_owned(),
         state,
         since: problem.map(|problem| problem.since),
-        why: problem.map(|problem| problem.why.clone()),
+        why: problem.map(|problem| problem.reason().seen_by(audience).to_owned()),
         code: problem.and_then(|problem| ErrorCode::of_number(problem.code)),
         stop: reader.stop.as_ref().map(stop),
         retrying: reader.extensions.retrying.as_ref().filter(|_| state == RunState::Blocked).map(stop),
@@ -111,17 +112,9 @@ pub fn reported_lag(view: &State, id: &ReaderId, reader: &Reader) -> Option<u64>
     reader.progress.lag.filter(|_| view.topic_read_by(id) == view.topic_for(id).as_ref())
 }
 
-/// A status for a user who may see no events.
-#[must_use]
-pub fn without_events(status: ReaderStatus) -> ReaderStatus {
-    let why = status.why.as_deref().map(|why| cause(status.code, why));
-    let unnamed = |stop| StopView { event: None, ..stop };
-    ReaderStatus { why, stop: status.stop.map(unnamed), retrying: status.retrying.map(unnamed), ..status }
-}
-
 /// Adds the metrics of all readers. Only the leader calls this, so that a sum over nodes counts everything once.
 pub fn collect(page: &mut dyn Series, view: &State, letters: &Census) {
-    for status in all(view, letters) {
+    for status in all(Audience::Everyone, view, letters) {
         let rule = status.rule.as_ref().map_or("", |rule| rule.as_str());
         let labels = [
             ("bus", if status.is_event_stream { "" } else { status.bus.as_str() }),
@@ -151,31 +144,5 @@ pub fn collect(page: &mut dyn Series, view: &State, letters: &Census) {
         ] {
             page.count(&names::BUS_STATE, &with(("state", word)), u64::from(status.state == state));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cause_keeps_the_status_of_an_answer_and_no_value() {
-        for (why, kept) in [
-            (r#"[22P02]invalid input syntax for type integer: "private""#, "[22P02]"),
-            ("[1062]Duplicate entry 'private' for key 'id', after 3 retries", "[1062]"),
-            ("[400]mapper_parsing_exception: Preview of field's value: 'private'", "[400]"),
-            ("ERR unknown command `private`", "not delivered"),
-            (r#""private one" cannot be set as a header"#, "not delivered"),
-            ("[private one] is no key", "not delivered"),
-            ("db.test:5432 is unreachable: private", "db.test:5432 is unreachable"),
-            ("no answer within 30 s, after 3 retries", "no answer within 30 s"),
-            ("7 events were gone before they were read", "7 events were gone"),
-        ] {
-            for code in [ErrorCode::DeliveryFailed, ErrorCode::EventStopped] {
-                let cause = cause(Some(code), why);
-                assert!(cause.contains(kept) && !cause.contains("private"), "{cause}");
-            }
-        }
-        assert_eq!(cause(Some(ErrorCode::NoSuchObject), "there is no secret a"), "there is no secret a");
     }
 }

@@ -273,9 +273,11 @@ fn without_record(reader: &Reader, event: &EventView, traces: bool) -> (Delivery
         _ if next > Some(event.offset) => passed(
             "no delivery is recorded: the rule was disabled or had another pattern then, or the record is late or lost",
         ),
-        (Some(stop), _) => (DeliveryState::Waiting, format!("the target has stopped: {}", stop.problem.why)),
+        (Some(stop), _) => {
+            (DeliveryState::Waiting, format!("the target has stopped: {}", stop.problem.reason().whole()))
+        }
         _ if reader.disabled_at.is_some() => (DeliveryState::Waiting, "the rule is disabled".to_owned()),
-        (None, Some(problem)) => (DeliveryState::Waiting, format!("the target waits: {}", problem.why)),
+        (None, Some(problem)) => (DeliveryState::Waiting, format!("the target waits: {}", problem.reason().whole())),
         (None, None) => (DeliveryState::Waiting, "the target has not come to it yet".to_owned()),
     }
 }

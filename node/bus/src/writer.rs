@@ -74,10 +74,7 @@ impl Writer {
             let is_switching = view
                 .link_in_use(topic)
                 .is_some_and(|link| link.operation.is_some() || clock::now().0 - link.changed_at.0 < ROUTE_AGE);
-            (
-                view.primary_of(topic),
-                WriteOptions { queues, to_closed: is_switching, compresses: view.buses_follow_links() },
-            )
+            (view.primary_of(topic), WriteOptions { queues, to_closed: is_switching })
         };
         let results = self.buses.topics.write(&topic, options, messages).await;
         let needs_confirmation = durability == Durability::Confirmed;
@@ -121,7 +118,7 @@ impl Writer {
             Some(error) => run.set_problem(
                 UNCONFIRMED,
                 error.code,
-                &format!("its position waits for a confirmed send: {}", error.why),
+                format!("its position waits for a confirmed send: {}", error.why),
             ),
             None => run.clear(UNCONFIRMED),
         }

@@ -10,6 +10,7 @@ use causeway_cluster::transport::LinkState;
 use causeway_core::command::Command;
 use causeway_core::ids::NodeId;
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::state::State;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::connections::ClientPool;
@@ -76,6 +77,8 @@ pub struct Asker<'a> {
     pub sees_everything: bool,
     /// False if the user must not learn the names of the brokers' users.
     pub sees_users: bool,
+    /// Decides whether findings have reasons that can quote a message.
+    pub audience: Audience,
     /// Lists of clients from before this time are made anew.
     pub since: Instant,
 }
@@ -83,7 +86,8 @@ pub struct Asker<'a> {
 impl<'a> Asker<'a> {
     #[must_use]
     pub fn now(whole: &'a State, view: &'a State, sees_everything: bool) -> Self {
-        Self { whole, view, sees_everything, sees_users: sees_everything, since: Instant::now() }
+        let (sees_users, audience) = (sees_everything, Audience::Everyone);
+        Self { whole, view, sees_everything, sees_users, audience, since: Instant::now() }
     }
 }
 

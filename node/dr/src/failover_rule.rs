@@ -13,6 +13,7 @@ use causeway_core::ids::LinkId;
 use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::operation::OperationKind;
+use causeway_core::privacy::Audience;
 use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_runtime::status::node::Observation;
@@ -114,7 +115,7 @@ impl Watch {
         if ruled(view).next().is_none() {
             return Vec::new();
         }
-        let (streams, reports, now) = (surveys(context, view), context.nodes.all(), Instant::now());
+        let (streams, reports, now) = (surveys(Audience::Everyone, context, view), context.nodes.all(), Instant::now());
         let mut due = Vec::new();
         for link in ruled(view) {
             let key = (link.id, link.primary.clone());

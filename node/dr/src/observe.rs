@@ -16,7 +16,7 @@ use causeway_core::state::State;
 use causeway_replication::clock;
 use causeway_replication::overlap::open_partitions;
 use causeway_replication::request_error::RequestError;
-use causeway_runtime::status::survey::{StreamSurvey, survey_one};
+use causeway_runtime::status::survey::{StreamSurvey, survey_one_for};
 use futures::future::join_all;
 use tokio::time::Instant;
 
@@ -205,7 +205,8 @@ impl<'a> Facts<'a> {
     /// Asks no instance.
     pub fn in_memory(context: &Context, asker: Asker<'a>, link: &'a Link) -> Self {
         let streams = asker.view.streams_of_link(&link.spec.name);
-        Self::surveyed(context, asker, link, streams.map(|one| survey_one(asker.view, &context.board, one)).collect())
+        let surveys = streams.map(|one| survey_one_for(asker.audience, asker.view, &context.board, one));
+        Self::surveyed(context, asker, link, surveys.collect())
     }
 
     /// The same for a caller that has surveyed the streams of the link.

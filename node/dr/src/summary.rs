@@ -7,20 +7,21 @@ use causeway_api::status::ConditionView;
 use causeway_core::ids::{NodeId, Timestamp};
 use causeway_core::link::Link;
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::state::State;
 use causeway_core::stream::DesiredState;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::status::node::NodeReport;
-use causeway_runtime::status::survey::{StreamSurvey, severity, survey};
+use causeway_runtime::status::survey::{StreamSurvey, severity, survey_for};
 
 use crate::context::Context;
 use crate::links::board::Findings;
 use crate::loss::{Loss, is_comparing, protects};
 
-pub fn shown(context: &Context, view: &State, link: &Link) -> LinkView {
-    let streams = surveys(context, view).remove(&link.spec.name).unwrap_or_default();
+pub fn shown(audience: Audience, context: &Context, view: &State, link: &Link) -> LinkView {
+    let streams = surveys(audience, context, view).remove(&link.spec.name).unwrap_or_default();
     shown_with(context, view, link, &streams)
 }
 
@@ -103,8 +104,8 @@ fn worst<'a>(link: &Link, streams: &'a [StreamSurvey<'a>]) -> Option<&'a StreamS
 }
 
 /// Status of the streams of all links. Reading it at once avoids copying all metrics for every link.
-pub fn surveys<'a>(context: &Context, view: &'a State) -> BTreeMap<Name, Vec<StreamSurvey<'a>>> {
-    by_link(survey(view, &context.board))
+pub fn surveys<'a>(audience: Audience, context: &Context, view: &'a State) -> BTreeMap<Name, Vec<StreamSurvey<'a>>> {
+    by_link(survey_for(audience, view, &context.board))
 }
 
 /// Groups streams by their link.

@@ -28,7 +28,6 @@ use crate::shared::Shared;
 
 pub mod board;
 pub mod brokers;
-pub mod cause;
 pub mod feed;
 mod loss;
 pub mod moving;

@@ -74,7 +74,6 @@ impl Elasticsearch {
         let index = event.render_optional(Some(&self.index))?.ok_or("the index has no name for this event")?;
         let id = match event.render_optional(self.id.as_ref())? {
             Some(id) => id,
-            // A target of an earlier release keeps its keys.
             None if self.id.is_some() && self.keyed_by_source => {
                 return Err("the document has no id for this event".to_owned());
             }
@@ -123,7 +122,7 @@ impl Elasticsearch {
         let item = item.get(if is_deletion { "delete" } else { self.action }).unwrap_or(item);
         let text = |pointer| item.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         let status = item.get("status").and_then(Value::as_u64).unwrap_or_default();
-        let why = || format!("[{status}]{}: {}", text("/error/type"), text("/error/reason"));
+        let why = || crate::answer(status, format!("{}: {}", text("/error/type"), text("/error/reason")));
         match status {
             200..300 => Outcome::Done(format!("[{status}]").into()),
             404 if is_deletion && item.get("error").is_none() => Outcome::Done("[404]it was not there".into()),

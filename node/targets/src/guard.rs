@@ -10,6 +10,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::privacy::Reason;
 use causeway_rocketmq::AllowRule;
 use causeway_rocketmq::network::race;
 use ipnet::IpNet;
@@ -62,13 +63,15 @@ impl fmt::Display for Address {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Error {
     NotAllowed(String),
-    Unreachable(String),
+    Unreachable(Reason),
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::NotAllowed(why) | Self::Unreachable(why)) = self;
-        formatter.write_str(why)
+        formatter.write_str(match self {
+            Self::NotAllowed(why) => why,
+            Self::Unreachable(why) => why.whole(),
+        })
     }
 }
 
@@ -77,7 +80,7 @@ impl std::error::Error for Error {}
 impl From<Error> for Outcome {
     fn from(error: Error) -> Self {
         match error {
-            Error::NotAllowed(why) => Self::Blocked { code: ErrorCode::DestinationNotAllowed, why },
+            Error::NotAllowed(why) => Self::Blocked { code: ErrorCode::DestinationNotAllowed, why: why.into() },
             Error::Unreachable(why) => Self::again(why),
         }
     }
@@ -125,7 +128,8 @@ impl Guard {
     /// [`Error`].
     pub async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>, Error> {
         self.check(address)?;
-        let unknown = |why: &dyn fmt::Display| Error::Unreachable(format!("{} is not found: {why}", address.host));
+        let unknown =
+            |why: &dyn fmt::Display| Error::Unreachable(format!("{} is not found: {why}", address.host).into());
         let found = timeout(CONNECT_TIMEOUT, lookup_host((address.host.as_str(), address.port))).await;
         let found = found.map_err(|_| unknown(&"no answer in time"))?.map_err(|error| unknown(&error))?;
         let (allowed, refused): (Vec<_>, Vec<_>) = found.partition(|found| self.allows(address, found.ip()));
@@ -186,8 +190,9 @@ async fn connect_to_any(address: &Address, allowed: Vec<SocketAddr>) -> Result<T
     }
 }
 
-fn unreachable(address: &Address, why: impl fmt::Display) -> Error {
-    Error::Unreachable(format!("{address} is unreachable: {why}"))
+pub(crate) fn unreachable(address: &Address, why: impl fmt::Display) -> Error {
+    let public = Reason::public(format!("{address} is unreachable"));
+    Error::Unreachable(public.with_private(format!("{address} is unreachable: {why}")))
 }
 
 fn not_listed(address: &Address) -> Error {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
+use causeway_core::privacy::Reason;
 use http::header::{CONTENT_LENGTH, RETRY_AFTER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full};
@@ -16,7 +17,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use self::connector::Connector;
 use crate::guard::{self};
 use crate::parameters::Parameters;
-use crate::{Blame, Outcome, with_causes};
+use crate::{Blame, Outcome, answer, with_causes};
 
 /// Maximum part of a response that is read, in bytes.
 pub(crate) const MAXIMUM_RESPONSE_BYTES: usize = 1 << 20;
@@ -136,19 +137,22 @@ impl HttpRequest {
 
 impl HttpResponse {
     /// `[200]OK`, as EventBridge writes it; for a failure with the beginning of the body.
-    pub(crate) fn summary(&self) -> String {
-        let status = format!("[{}]{}", self.status.as_u16(), self.status.canonical_reason().unwrap_or_default());
+    pub(crate) fn summary(&self) -> Reason {
+        let (status, name) = (self.status.as_u16(), self.status.canonical_reason().unwrap_or_default());
         if self.status.is_success() || self.body.is_empty() {
-            return status;
+            return answer(status, name);
         }
         let shown: String = String::from_utf8_lossy(&self.body).trim().chars().take(SHOWN_CHARACTERS).collect();
-        format!("{status}: {shown}")
+        answer(status, format_args!("{name}: {shown}"))
     }
 
     /// Only a status that is about the request blames its event. A 403 or 404 is often a deployment under way.
     pub(crate) fn outcome(&self) -> Outcome {
         let blame = match self.status.as_u16() {
-            200..300 => return Outcome::Done(self.summary().into()),
+            status @ 200..300 => {
+                let name = self.status.canonical_reason().unwrap_or_default();
+                return Outcome::Done(format!("[{status}]{name}").into());
+            }
             400 | 409 | 412..=415 | 422 | 431 => Blame::Event,
             300..400 | 401..=408 | 425 | 429 | 502.. => Blame::System,
             _ => Blame::Unknown,

@@ -104,7 +104,7 @@ impl KafkaCluster {
         let mut answer = self.ask_any(request, 12).await?;
         let exists = |topic: &MetadataResponseTopic| topic.error_code != ResponseError::UnknownTopicOrPartition.code();
         let Some(described) = answer.topics.pop().filter(exists) else { return Ok(None) };
-        judge(described.error_code).map_err(|failure| Outcome::blocked(failure.text()))?;
+        judge(described.error_code).map_err(|failure| Outcome::blocked(failure.reason()))?;
         let address = |id| {
             let broker = answer.brokers.iter().find(|broker| broker.node_id == id)?;
             Some(Address { host: broker.host.to_ascii_lowercase(), port: broker.port.try_into().ok()? })
@@ -167,7 +167,7 @@ impl KafkaTopic {
 fn judge(code: i16) -> Result<(), Outcome> {
     use ResponseError as Code;
     let Some(error) = Code::try_from_code(code) else { return Ok(()) };
-    let why = format!("[{code}]{error}");
+    let why = crate::answer(code, error);
     Err(match error {
         // Before Kafka 2.4, an invalid record is called corrupt.
         Code::MessageTooLarge

@@ -38,9 +38,11 @@ mod tls;
 mod webhook;
 
 use std::borrow::Cow;
+use std::fmt::Display;
 use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
+use causeway_core::privacy::Reason;
 use futures::future::BoxFuture;
 
 pub use crate::event::Event;
@@ -85,18 +87,18 @@ pub enum Outcome {
     Ignored(&'static str),
     /// Another attempt may succeed.
     Again {
-        why: String,
+        why: Reason,
         /// Time for which the target wants no request at all.
         after: Option<Duration>,
         blame: Blame,
     },
     /// The system refuses the request as a whole, for its size or for one of its events. Fewer events may pass. For a
     /// single one, this is [`Self::Never`].
-    Split(String),
+    Split(Reason),
     /// The event itself is at fault: no attempt will succeed.
-    Never(String),
+    Never(Reason),
     /// The settings are at fault, so every event would fail. Costs no retry: the target waits until they are corrected.
-    Blocked { code: ErrorCode, why: String },
+    Blocked { code: ErrorCode, why: Reason },
 }
 
 /// The likely cause of a failed attempt. Decides what follows the last retry.
@@ -112,17 +114,17 @@ pub enum Blame {
 
 impl Outcome {
     /// Trouble of the system.
-    pub fn again(why: impl ToString) -> Self {
+    pub fn again(why: impl Into<Reason>) -> Self {
         Self::after(None, why)
     }
 
     /// Trouble of a system that may have asked for a pause.
-    pub fn after(after: Option<Duration>, why: impl ToString) -> Self {
-        Self::Again { why: why.to_string(), after, blame: Blame::System }
+    pub fn after(after: Option<Duration>, why: impl Into<Reason>) -> Self {
+        Self::Again { why: why.into(), after, blame: Blame::System }
     }
 
-    pub fn unclear(why: impl ToString) -> Self {
-        Self::Again { why: why.to_string(), after: None, blame: Blame::Unknown }
+    pub fn unclear(why: impl Into<Reason>) -> Self {
+        Self::Again { why: why.into(), after: None, blame: Blame::Unknown }
     }
 
     /// True if other events would fail too.
@@ -137,12 +139,25 @@ impl Outcome {
         match self {
             Self::Done(answer) => answer,
             Self::Ignored(why) => why,
-            Self::Again { why, .. } | Self::Split(why) | Self::Never(why) | Self::Blocked { why, .. } => why,
+            Self::Again { why, .. } | Self::Split(why) | Self::Never(why) | Self::Blocked { why, .. } => why.whole(),
         }
     }
 
-    pub fn blocked(why: impl ToString) -> Self {
-        Self::Blocked { code: ErrorCode::DeliveryFailed, why: why.to_string() }
+    /// The same with its public form.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::Done(_) | Self::Ignored(_) => self.text().into(),
+            Self::Again { why, .. } | Self::Split(why) | Self::Never(why) | Self::Blocked { why, .. } => why.clone(),
+        }
+    }
+
+    pub fn never(why: impl Into<Reason>) -> Self {
+        Self::Never(why.into())
+    }
+
+    pub fn blocked(why: impl Into<Reason>) -> Self {
+        Self::Blocked { code: ErrorCode::DeliveryFailed, why: why.into() }
     }
 
     /// The same outcome for a whole batch.
@@ -161,11 +176,21 @@ pub fn prepare<T>(events: &[Event], convert: impl Fn(&Event) -> Result<T, String
     for event in events {
         match convert(event) {
             Ok(item) => prepared.push(item),
-            Err(why) if prepared.is_empty() => return Err(vec![Outcome::Never(why)]),
+            Err(why) if prepared.is_empty() => return Err(vec![Outcome::never(why)]),
             Err(_) => break,
         }
     }
     Ok(prepared)
+}
+
+/// A refusal as EventBridge writes it: `[400]text`. The status is public, if it is a short code.
+pub(crate) fn answer(status: impl Display, text: impl Display) -> Reason {
+    let (whole, status) = (format!("[{status}]{text}"), status.to_string());
+    if status.len() > 8 || !status.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        return whole.into();
+    }
+    Reason::public(format!("the answer is [{status}]; its text can quote an event, so only operators see it"))
+        .with_private(whole)
 }
 
 /// An error with its causes, which libraries often keep out of their own message.
@@ -177,4 +202,29 @@ pub(crate) fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use causeway_core::privacy::Audience;
+
+    use super::*;
+
+    #[test]
+    fn a_public_form_keeps_the_status_of_an_answer_and_no_value() {
+        let address = guard::Address { host: "db.test".to_owned(), port: 5432 };
+        for (outcome, kept) in [
+            (Outcome::never(answer("22P02", r#"invalid input syntax for type integer: "private""#)), "[22P02]"),
+            (Outcome::again(answer(-1, "private")), "[-1]"),
+            (Outcome::again(answer("private one", "is no state")), "not delivered"),
+            (Outcome::again("ERR unknown command `private`"), "not delivered"),
+            (Outcome::never("[private] is no key"), "not delivered"),
+            (guard::unreachable(&address, "private").into(), "db.test:5432 is unreachable"),
+        ] {
+            let reason = outcome.reason();
+            let public = reason.seen_by(Audience::Everyone);
+            assert!(public.contains(kept) && !public.contains("private"), "{public}");
+            assert!(outcome.text().contains("private"));
+        }
+    }
 }

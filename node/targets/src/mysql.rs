@@ -186,21 +186,19 @@ fn convert(value: &Value, column: Option<&str>) -> Result<(String, Vec<u8>), Out
     let converted = match (column, value) {
         (_, Value::Bool(truth)) if is_integer => exact(u8::from(*truth).to_string()),
         _ if is_integer => match value.decimal() {
-            Some(number) if number.contains('.') => return Err(Outcome::Never(format!("{number} is no integer"))),
+            Some(number) if number.contains('.') => return Err(Outcome::never(format!("{number} is no integer"))),
             number => number.and_then(exact),
         },
         // The server would read days or seconds since 1970 as the digits of a date.
         (Some("date" | "datetime" | "timestamp"), Value::Number(text))
             if !DATE_DIGITS.contains(&text.find('.').unwrap_or(text.len())) =>
         {
-            return Err(Outcome::Never(format!("{text} is no time: convert it, for example with FROM_UNIXTIME")));
+            return Err(Outcome::never(format!("{text} is no time: convert it, for example with FROM_UNIXTIME")));
         }
         (None, Value::Number(text)) if !text.contains(['e', 'E']) => exact(text.clone()),
-        (Some("datetime"), _) => value.time().map(|time| plain(time.naive_utc().to_string())),
-        (Some("timestamp"), _) => {
-            value.time().map(|time| ("CONVERT_TZ(?, '+00:00', @@time_zone)".to_owned(), time.naive_utc().to_string()))
-        }
-        (Some("date"), _) => value.time().map(|time| plain(time.date_naive().to_string())),
+        (Some("datetime"), _) => value.utc().map(plain),
+        (Some("timestamp"), _) => value.utc().map(|time| ("CONVERT_TZ(?, '+00:00', @@time_zone)".to_owned(), time)),
+        (Some("date"), _) => value.time().map(|time| plain(time.date.to_string())),
         (Some("json"), _) => value.json_string().map(plain),
         _ => None,
     };
@@ -233,7 +231,7 @@ impl Session {
         }
         // The server would close the connection, which looks like an outage.
         if bytes > self.packet_bytes {
-            return Err(Outcome::Never(format!(
+            return Err(Outcome::never(format!(
                 "the row has {bytes} bytes, and max_allowed_packet is {}",
                 self.packet_bytes
             )));
@@ -297,7 +295,7 @@ impl Database for Session {
 fn judge(error: mysql_async::Error) -> Outcome {
     match error {
         mysql_async::Error::Server(refusal) => {
-            let why = format!("[{}]{}", refusal.code, refusal.message);
+            let why = crate::answer(refusal.code, &refusal.message);
             match refusal.code {
                 // A large row, truncated data, a letter outside a collation, a wrong value, a wrong argument and a
                 // violated check, whose states are general ones.

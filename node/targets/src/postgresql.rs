@@ -214,7 +214,7 @@ impl Session {
 
 fn judge(error: tokio_postgres::Error) -> Outcome {
     let Some(refusal) = error.as_db_error() else { return Outcome::again(with_causes(&error)) };
-    let why = format!("[{}]{}", refusal.code().code(), refusal.message());
+    let why = crate::answer(refusal.code().code(), refusal.message());
     // These share their states with errors of the other kind. Messages are translated, names of routines are not.
     match refusal.routine().unwrap_or_default() {
         // Row-level security.
@@ -246,7 +246,7 @@ fn convert<'v>(value: &'v Value, to: &Type) -> Cow<'v, [u8]> {
         }
         (_, &Type::JSON | &Type::JSONB, _) => value.json_string(),
         // The server would ignore the offset.
-        (_, &Type::TIMESTAMP, _) => value.time().map(|time| time.naive_utc().to_string()),
+        (_, &Type::TIMESTAMP, _) => value.utc(),
         _ => None,
     };
     converted.map_or(value.bytes().into(), |text| text.into_bytes().into())

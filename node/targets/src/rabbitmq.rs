@@ -170,7 +170,8 @@ impl Protocol for Rabbitmq {
             };
             match returned.iter().find(is_it) {
                 Some(back) => {
-                    Outcome::unclear(format!("[{}]{}: no queue is bound for it", back.reply_code, back.reply_text))
+                    let why = format!("{}: no queue is bound for it", back.reply_text);
+                    Outcome::unclear(crate::answer(back.reply_code, why))
                 }
                 None if is_acknowledged => Outcome::Done("confirmed".into()),
                 None => Outcome::again("the broker did not confirm it: a queue may be full"),
@@ -185,7 +186,7 @@ fn judge(error: lapin::Error) -> Outcome {
         // Login and rights, a missing exchange, a missing virtual host.
         ErrorKind::ProtocolError(refusal) if matches!(refusal.get_id(), 403 | 404 | 530) => Outcome::blocked(refusal),
         // A message is too large, or has a wrong header.
-        ErrorKind::ProtocolError(refusal) if refusal.get_id() == 406 => Outcome::Split(refusal.to_string()),
+        ErrorKind::ProtocolError(refusal) if refusal.get_id() == 406 => Outcome::Split(refusal.into()),
         _ => Outcome::again(error),
     }
 }

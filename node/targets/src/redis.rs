@@ -115,8 +115,8 @@ fn judge(code: &str, details: &str) -> Outcome {
     match code {
         "NOAUTH" | "NOPERM" | "WRONGPASS" => Outcome::blocked(why),
         "MOVED" | "ASK" => Outcome::blocked(format!("{why}: Redis Cluster needs a proxy in front")),
-        "WRONGTYPE" => Outcome::Never(why),
-        "ERR" if WRONG_VALUES.iter().any(|known| details.contains(known)) => Outcome::Never(why),
+        "WRONGTYPE" => Outcome::never(why),
+        "ERR" if WRONG_VALUES.iter().any(|known| details.contains(known)) => Outcome::never(why),
         "ERR" if details.starts_with("wrong number") || details.starts_with("syntax") => Outcome::unclear(why),
         _ => Outcome::again(why),
     }

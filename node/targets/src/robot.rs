@@ -92,7 +92,7 @@ impl Robot {
     }
 
     async fn push(&self, event: &Event) -> Result<Outcome, Outcome> {
-        let request = self.request(event, timestamp(SystemTime::now()).0).map_err(Outcome::Never)?;
+        let request = self.request(event, timestamp(SystemTime::now()).0).map_err(Outcome::never)?;
         let response = self.client.send(request).await?;
         let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let first = |names: [&str; 3]| names.into_iter().find_map(|name| answer.get(name));
@@ -108,10 +108,10 @@ impl Robot {
 }
 
 fn judge(vendor: Vendor, code: i64, message: &str) -> Outcome {
-    let why = format!("[{code}]{message}");
+    let why = crate::answer(code, message);
     let lacks_keyword = message.contains("keyword") || message.contains("关键词");
     match (vendor, code) {
-        (_, 0) => Outcome::Done(why.into()),
+        (_, 0) => Outcome::Done(why.whole().to_owned().into()),
         (Vendor::DingTalk, 130_101 | 410_100) => Outcome::after(Some(Duration::from_secs(600)), why),
         (Vendor::DingTalk, 660_026) | (Vendor::Feishu, 11_232) | (Vendor::WeCom, 45_009) => {
             Outcome::after(Some(Duration::from_secs(60)), why)

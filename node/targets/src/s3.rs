@@ -93,7 +93,7 @@ impl S3 {
     }
 
     async fn push(&self, event: &Event) -> Result<Outcome, Outcome> {
-        Ok(judge(&self.storage.client.send(self.request(event).map_err(Outcome::Never)?).await?))
+        Ok(judge(&self.storage.client.send(self.request(event).map_err(Outcome::never)?).await?))
     }
 }
 
@@ -104,7 +104,7 @@ fn code(response: &HttpResponse) -> &str {
 }
 
 fn judge(response: &HttpResponse) -> Outcome {
-    let why = format!("[{}]{}", response.status.as_u16(), code(response));
+    let why = crate::answer(response.status.as_u16(), code(response));
     match (response.status.as_u16(), code(response)) {
         (200..=299, _) => response.outcome(),
         (413, _) | (_, "EntityTooLarge" | "KeyTooLongError" | "InvalidObjectName" | "XMinioInvalidObjectName") => {

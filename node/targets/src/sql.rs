@@ -11,6 +11,7 @@ mod writer;
 use std::cell::LazyCell;
 use std::fmt::Write as _;
 
+use causeway_core::privacy::Reason;
 use causeway_rules::path::Path;
 use causeway_rules::transform::Expression;
 
@@ -216,7 +217,7 @@ pub(crate) fn without_event(outcome: Outcome) -> Outcome {
 }
 
 /// Classifies an error by its SQLSTATE.
-pub(crate) fn judge(state: &str, why: String) -> Outcome {
+pub(crate) fn judge(state: &str, why: Reason) -> Outcome {
     match state.get(..2).unwrap_or_default() {
         // Cardinality, data, constraints, check options, limits, and errors that a trigger raises.
         "21" | "22" | "23" | "44" | "45" | "54" | "P0" => Outcome::Never(why),

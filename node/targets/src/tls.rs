@@ -73,7 +73,7 @@ pub(crate) async fn secure(
     tls: Option<&Arc<ClientConfig>>,
 ) -> Result<Box<dyn Stream>, Error> {
     let Some(tls) = tls else { return Ok(Box::new(stream)) };
-    let failed = |why: &dyn std::fmt::Display| Error::Unreachable(format!("TLS with {address} failed: {why}"));
+    let failed = |why: &dyn std::fmt::Display| Error::Unreachable(format!("TLS with {address} failed: {why}").into());
     let name = ServerName::try_from(address.host.clone()).map_err(|error| failed(&error))?;
     let stream =
         TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(|error| failed(&explain(&error)))?;

@@ -161,7 +161,7 @@ impl Target for Webhook {
             let Some((first, others)) = events.split_first() else { return Vec::new() };
             let (request, count) = match self.joined(first, others) {
                 Ok(joined) => joined,
-                Err(why) => return vec![Outcome::Never(why)],
+                Err(why) => return vec![Outcome::never(why)],
             };
             match self.push(request).await.unwrap_or_else(|failure| failure) {
                 // The answer does not say which event it is about.

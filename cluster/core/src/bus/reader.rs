@@ -9,9 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClosedLetters, ObjectId};
 use crate::bus::{Moved, RuleId};
+use crate::error_code::ErrorCode;
 use crate::extension::extensions;
 use crate::ids::{Epoch, NodeId, Timestamp};
 use crate::name::Name;
+use crate::privacy::{Reason, one_line};
 use crate::topic::Endpoint;
 
 /// An offset for each queue, by the queue's name: `broker-a/0`, or the number of a Kafka partition.
@@ -205,8 +207,33 @@ pub struct Counts {
 pub struct Problem {
     /// Number of the error code.
     pub code: u16,
+    /// Stored form of [`Self::reason`]: one line for operators, and perhaps a second one with the public form. No
+    /// release has stored a line break.
     pub why: String,
     pub since: Timestamp,
+}
+
+impl Problem {
+    /// First version that stores the public form. An earlier node would show both lines.
+    const PUBLIC_SINCE: u16 = 9;
+
+    /// `version` is that of the cluster.
+    #[must_use]
+    pub fn new(code: ErrorCode, reason: &Reason, since: Timestamp, version: u16) -> Self {
+        let Reason { whole, public } = reason.map(one_line);
+        let why = match public.filter(|_| code.can_quote() && version >= Self::PUBLIC_SINCE) {
+            Some(public) => format!("{whole}\n{public}"),
+            None => whole,
+        };
+        Self { code: code.number(), why, since }
+    }
+
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        let mut lines = self.why.split('\n').map(str::to_owned);
+        let reason = Reason { whole: lines.next().unwrap_or_default(), public: lines.next() };
+        ErrorCode::of_number(self.code).into_iter().fold(reason, Reason::with_code)
+    }
 }
 
 /// Events that a reader cannot pass without a decision.

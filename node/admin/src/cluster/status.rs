@@ -16,10 +16,11 @@ use causeway_core::command::CURRENT_VERSION;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use causeway_replication::clock;
-use causeway_runtime::status::survey::{deleting, severity, survey};
+use causeway_runtime::status::survey::{deleting, severity, survey_for};
 use causeway_runtime::telemetry::ScrapeOptions;
 use causeway_texts::Language;
 use serde::Deserialize;
@@ -28,9 +29,9 @@ use crate::cluster::{nodes, upgrade};
 use crate::http::answer::{Answer, Error, json, takes_gzip};
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
+use crate::http::language;
 use crate::http::permission::Permission;
 use crate::http::routing::Route;
-use crate::http::{language, reasons};
 use crate::state::history::History;
 use crate::state::shared_status::Written;
 use crate::state::{AdminContext, AppState};
@@ -53,14 +54,14 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     let view = who.view(site.context.cluster.view());
     let current = || {
         let history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
-        answer(&site.context, &view, &history, query, clock::now())
+        answer(who.audience(), &site.context, &view, &history, query, clock::now())
     };
     let write = || serde_json::to_vec(&current()).unwrap_or_default();
     if who.sees_everything()
         && query == StatusQuery::default()
-        && let Some(written) = site.looks.status.get(&view, Instant::now(), write)
+        && let Some(written) = site.looks.shared(who.audience()).status.get(&view, Instant::now(), write)
     {
-        return Ok(shared(&request, &who, &written));
+        return Ok(shared(&request, &written));
     }
     let mut answer = current();
     if !who.sees_everything() {
@@ -73,12 +74,11 @@ async fn show(site: Data<AppState>, who: Identity, request: HttpRequest) -> Answ
     Ok(json(&answer))
 }
 
-fn shared(request: &HttpRequest, who: &Identity, written: &Written) -> HttpResponse {
+fn shared(request: &HttpRequest, written: &Written) -> HttpResponse {
     let mut response = HttpResponse::Ok();
     response.content_type("application/json").insert_header((VARY, "Accept-Encoding"));
-    // Other languages, and an answer without reasons, are made from the plain text.
-    let is_final = who.sees_messages() || !str::from_utf8(&written.json).is_ok_and(reasons::may_have_reasons);
-    let may_compress = takes_gzip(request) && language::of(request) == Language::English && is_final;
+    // Other languages are made from the plain text.
+    let may_compress = takes_gzip(request) && language::of(request) == Language::English;
     match may_compress.then(|| written.gzip()).flatten() {
         Some(bytes) => response.insert_header((CONTENT_ENCODING, "gzip")).body(bytes),
         None => response.body(written.json.clone()),
@@ -122,8 +122,15 @@ async fn health(site: Data<AppState>) -> HttpResponse {
     HttpResponse::Ok().content_type("text/plain; charset=utf-8").body(text)
 }
 
-fn answer(context: &AdminContext, view: &State, history: &History, query: StatusQuery, now: Timestamp) -> StatusAnswer {
-    let streams = statuses(context, view, history, &survey(view, &context.board), query, now);
+fn answer(
+    audience: Audience,
+    context: &AdminContext,
+    view: &State,
+    history: &History,
+    query: StatusQuery,
+    now: Timestamp,
+) -> StatusAnswer {
+    let streams = statuses(context, view, history, &survey_for(audience, view, &context.board), query, now);
     StatusAnswer {
         at: now,
         node: node(context),
@@ -142,7 +149,7 @@ fn answer(context: &AdminContext, view: &State, history: &History, query: Status
             .into_iter()
             .map(|(id, partitions)| DeletingStream { id, partitions })
             .collect(),
-        events: history.events(),
+        events: history.events(audience),
     }
 }
 

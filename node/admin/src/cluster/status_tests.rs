@@ -10,6 +10,7 @@ use causeway_cluster::REMOVED_MESSAGE;
 use causeway_core::command::Command;
 use causeway_core::ids::{Epoch, NodeId, Timestamp};
 use causeway_core::node::{NodeSpec, ProcessId};
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::RunState;
 use causeway_replication::clock;
 use causeway_replication::gauge::ReadPath;
@@ -25,7 +26,7 @@ use crate::tests::{Fixture, NOW, name, running_gauge};
 
 fn status(fixture: &Fixture) -> StatusAnswer {
     let context = fixture.context();
-    answer(&context, &context.cluster.view(), &History::default(), StatusQuery::default(), NOW)
+    answer(Audience::Operators, &context, &context.cluster.view(), &History::default(), StatusQuery::default(), NOW)
 }
 
 #[actix_web::test]
@@ -106,7 +107,7 @@ async fn history_comes_only_when_asked_for_and_only_what_is_new() {
     }
     let ask = |history_since| {
         let query = StatusQuery { history_since };
-        let shown = answer(&context, &view, &History::default(), query, NOW);
+        let shown = answer(Audience::Operators, &context, &view, &History::default(), query, NOW);
         shown.streams[0].history.iter().map(|point| point.at.0 - NOW.0).collect::<Vec<_>>()
     };
     assert_eq!(ask(None), Vec::<i64>::new());
@@ -149,7 +150,7 @@ async fn an_owner_that_is_not_heard_makes_its_stream_unknown_and_not_running() {
     let owner = view.partitions.values().next().unwrap().owner.unwrap();
     let shown = || {
         context.rates.sample(&view, &context.board, Timestamp(clock::now().0));
-        let answer = answer(&context, &view, &History::default(), StatusQuery::default(), NOW);
+        let answer = answer(Audience::Operators, &context, &view, &History::default(), StatusQuery::default(), NOW);
         answer.streams.into_iter().next().unwrap()
     };
     context.board.heard(owner, reported.partitions());

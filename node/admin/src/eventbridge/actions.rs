@@ -13,7 +13,7 @@ use causeway_core::user::Role;
 use causeway_replication::{clock, namespace};
 use causeway_rules::json::Json;
 use causeway_rules::pattern::Pattern;
-use causeway_runtime::status::survey::survey_one;
+use causeway_runtime::status::survey::{survey_one, survey_one_for};
 use serde_json::{Value, json};
 
 use crate::eventbridge::ends::Ends;
@@ -210,15 +210,11 @@ impl Action<'_> {
     fn get(&self) -> Answer {
         let view = self.view();
         let stream = find(&view, self.name()?)?;
-        let survey = survey_one(&view, &self.site.context.board, stream);
+        let survey = survey_one_for(self.who.audience(), &view, &self.site.context.board, stream);
         let figures = status::figures(&self.site.context, &survey, clock::now());
         let mut value = shown(&view, stream, &survey.condition);
         if let Value::Object(members) = &mut value {
-            let mut details = details(&survey.condition, &figures);
-            if !self.who.sees_messages() {
-                crate::http::reasons::hide(&mut details);
-            }
-            members.insert("DetailedStatus".to_owned(), details);
+            members.insert("DetailedStatus".to_owned(), details(&survey.condition, &figures));
         }
         Ok(Some(value))
     }

@@ -16,6 +16,7 @@ use causeway_core::instance::InstanceSpec;
 use causeway_core::link::LinkSpec;
 use causeway_core::name::Name;
 use causeway_core::outcome::Refusal;
+use causeway_core::privacy::Audience;
 use causeway_core::state::State;
 use causeway_core::stream::{Stream, StreamSpec};
 use causeway_core::topic::{DEAD_LETTER_PREFIX, Endpoint};
@@ -86,13 +87,18 @@ impl Identity {
     /// The user as the judge of moves needs it. `view` is the part of the `whole` state that the user may see.
     pub(crate) fn asker<'a>(&self, whole: &'a State, view: &'a State) -> Asker<'a> {
         let sees_users = self.sees_everything() && self.role >= Role::Operator;
-        Asker { sees_users, ..Asker::now(whole, view, self.sees_everything()) }
+        Asker { sees_users, audience: self.audience(), ..Asker::now(whole, view, self.sees_everything()) }
     }
 
     /// True if the user may see the messages and events in scope, and texts that can quote them.
     #[must_use]
     pub fn sees_messages(&self) -> bool {
         self.role >= Role::Operator
+    }
+
+    #[must_use]
+    pub fn audience(&self) -> Audience {
+        if self.sees_messages() { Audience::Operators } else { Audience::Everyone }
     }
 
     /// True if the user can use some topics only.

@@ -3,6 +3,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::InstanceSpec;
 use causeway_core::link::RecoveryCommand;
 use causeway_core::operation::OperationKind;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::RunState;
 use causeway_core::topic::Endpoint;
 use causeway_dr::links::board::Findings;
@@ -204,7 +205,7 @@ async fn what_cannot_be_followed_is_reported() {
     let failure = RequestError { code: ErrorCode::Unreachable, why: "qingdao:9876 is unreachable".to_owned() };
     let left_out = [("orders".to_owned(), "stream orders copies it already".to_owned())].into();
     context.links.note(link.id, Findings { failure: Some(failure.clone()), left_out, ..Findings::default() });
-    let seen = shown(&context.dr(), &view, link);
+    let seen = shown(Audience::Operators, &context.dr(), &view, link);
     assert!(
         seen.condition.why.as_ref().is_some_and(|why| why.contains("this node cannot look for topics")),
         "{seen:?}"
@@ -221,7 +222,7 @@ async fn what_cannot_be_followed_is_reported() {
             ..Findings::default()
         },
     );
-    let hidden = shown(&context.dr(), &scoped, link).left_out;
+    let hidden = shown(Audience::Operators, &context.dr(), &scoped, link).left_out;
     assert!(hidden["orders"].starts_with("another stream already copies"), "{hidden:?}");
     context.links.note(link.id, Findings { failure: Some(failure), ..Findings::default() });
     let alone = shown_with(&context.dr(), &view, link, &[]).condition;

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
-use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, ResponseError, web};
@@ -19,21 +18,18 @@ use crate::http::answer::Error;
 use crate::http::auth::{Credentials, address_of, owner, token_of};
 use crate::http::identity::Identity;
 use crate::http::permission::Needs;
+use crate::http::reverse_proxy;
 use crate::http::routing::Permissions;
-use crate::http::{reasons, reverse_proxy};
 use crate::server::page;
 use crate::state::{AdminContext, AppState};
 
-/// Middleware that authenticates and authorises requests, and keeps quotes of messages from viewers.
+/// Middleware that authenticates and authorises requests.
 pub(crate) async fn require_token<B: MessageBody + 'static>(
     request: ServiceRequest,
     next: Next<B>,
 ) -> Result<ServiceResponse<BoxBody>, actix_web::Error> {
     let decision = if is_open(&request) { Ok(()) } else { decide(&request) };
-    let is_viewer = request.extensions().get::<Identity>().is_some_and(|who| !who.sees_messages());
     match decision {
-        // Other requests of a viewer bring their own message.
-        Ok(()) if is_viewer && request.method() == Method::GET => reasons::hide_in(next.call(request).await?).await,
         Ok(()) => Ok(next.call(request).await?.map_into_boxed_body()),
         Err(error) => Ok(request.into_response(error.error_response())),
     }

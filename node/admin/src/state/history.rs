@@ -9,6 +9,7 @@ use causeway_api::status::{CatchUp, EventView};
 use causeway_core::format::approximate;
 use causeway_core::ids::{StreamId, Timestamp};
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::state::State;
 use causeway_replication::gauge::PartitionFigures;
@@ -45,7 +46,8 @@ pub struct Backlog {
 pub struct History {
     changes: StreamChanges,
     notes: BTreeMap<StreamId, Note>,
-    events: VecDeque<EventView>,
+    /// Each with the reason for operators, where that differs.
+    events: VecDeque<(EventView, Option<String>)>,
 }
 
 impl History {
@@ -59,16 +61,17 @@ impl History {
             if let Some(stream) = view.stream_by_id(id) {
                 streams.push(stream);
             } else if let Some(note) = self.notes.remove(&id) {
-                self.note_event(event(now, note.name, Some(note.condition.state), None, None));
+                self.note_event(event(now, note.name, Some(note.condition.state), None, None), None);
             }
         }
         streams.sort_by_key(|stream| &stream.spec.name);
         for stream in streams {
-            self.look_at(&survey_one(view, board, stream), now);
+            let survey = survey_one(view, board, stream);
+            self.look_at(&survey, survey.for_operators(view, board).and_then(|whole| whole.condition.why), now);
         }
     }
 
-    fn look_at(&mut self, stream: &StreamSurvey<'_>, now: Timestamp) {
+    fn look_at(&mut self, stream: &StreamSurvey<'_>, private: Option<String>, now: Timestamp) {
         let (id, condition) = (stream.committed.id, &stream.condition);
         let before = self.notes.get(&id).map(|note| (note.condition.state, note.condition.code));
         // A busy instance refuses and accepts messages many times a minute, which is no change.
@@ -76,7 +79,7 @@ impl History {
         if !is_same {
             let from = before.map(|(state, _)| state);
             let name = stream.committed.spec.name.clone();
-            self.note_event(event(now, name, from, Some(condition.state), Some(condition)));
+            self.note_event(event(now, name, from, Some(condition.state), Some(condition)), private);
         }
         let fresh = || Note {
             name: stream.committed.spec.name.clone(),
@@ -100,17 +103,21 @@ impl History {
         }
     }
 
-    fn note_event(&mut self, event: EventView) {
+    fn note_event(&mut self, event: EventView, private: Option<String>) {
         if self.events.len() >= MAXIMUM_EVENTS {
             self.events.pop_back();
         }
-        self.events.push_front(event);
+        self.events.push_front((event, private));
     }
 
     /// Latest state changes, newest first.
     #[must_use]
-    pub fn events(&self) -> Vec<EventView> {
-        self.events.iter().cloned().collect()
+    pub fn events(&self, audience: Audience) -> Vec<EventView> {
+        let shown = |(event, private): (EventView, Option<String>)| EventView {
+            why: private.filter(|_| audience == Audience::Operators).or(event.why),
+            ..event
+        };
+        self.events.iter().cloned().map(shown).collect()
     }
 
     /// Progress of a stream's catch-up. None in any other state.
@@ -191,6 +198,7 @@ mod tests {
     use std::time::Duration;
 
     use causeway_core::ids::Timestamp;
+    use causeway_core::privacy::Audience;
     use causeway_core::run_state::RunState;
     use causeway_replication::gauge::RestReason;
     use causeway_runtime::status::StatusBoard;
@@ -216,12 +224,12 @@ mod tests {
         for second in 0..5 {
             history.look(&view, &board, Timestamp(second));
         }
-        assert_eq!(history.events().len(), 2);
-        assert!(history.events().iter().all(|event| event.from.is_none()));
+        assert_eq!(history.events(Audience::Everyone).len(), 2);
+        assert!(history.events(Audience::Everyone).iter().all(|event| event.from.is_none()));
         let name = view.streams.keys().next().unwrap().clone();
         view.streams.remove(&name);
         history.look(&view, &board, Timestamp(9));
-        let newest = history.events().remove(0);
+        let newest = history.events(Audience::Everyone).remove(0);
         assert_eq!((newest.at, newest.stream, newest.to), (Timestamp(9), name, None));
     }
 
@@ -271,7 +279,7 @@ mod tests {
                 gauge.set_slow();
             }
             history.look(&view, &board, Timestamp(second));
-            history.events().len()
+            history.events(Audience::Everyone).len()
         };
         let begun = show(RunState::Running, false, 0);
         for second in 1..9 {
@@ -292,7 +300,7 @@ mod tests {
             gauge.set_condition(state, None, None, Timestamp(second));
             history.look(&view, &board, Timestamp(second));
         }
-        assert_eq!(history.events().len(), MAXIMUM_EVENTS);
-        assert_eq!(history.events()[0].at, Timestamp(299));
+        assert_eq!(history.events(Audience::Everyone).len(), MAXIMUM_EVENTS);
+        assert_eq!(history.events(Audience::Everyone)[0].at, Timestamp(299));
     }
 }

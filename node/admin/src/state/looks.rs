@@ -13,6 +13,7 @@ use causeway_api::status::{ConditionView, EventView, StreamStatus};
 use causeway_core::bus::ReaderId;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::RunState;
 use causeway_core::state::State;
 use serde::Serialize;
@@ -26,9 +27,16 @@ use crate::state::shared_status::SharedStatus;
 pub(crate) struct Snapshots {
     pub(crate) latest: Sender<Latest>,
     pub(crate) watchers: Clients,
-    /// The same two for `/v1/overview`.
-    pub(crate) survey: Mutex<Option<Arc<Survey>>>,
+    /// The clients of `/v1/overview`.
     pub(crate) consoles: Clients,
+    for_everyone: Shared,
+    for_operators: Shared,
+}
+
+/// The latest answers for all clients of one audience.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) survey: Mutex<Option<Arc<Survey>>>,
     pub(crate) status: SharedStatus,
 }
 
@@ -67,7 +75,7 @@ impl Drop for ClientSlot {
     }
 }
 
-/// Everything that overviews are made of, for all users.
+/// Everything that overviews are made of, for all users of one audience.
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) taken: Instant,
@@ -117,6 +125,8 @@ pub(crate) enum Latest {
 pub(crate) struct Snapshot {
     pub(crate) at: Timestamp,
     pub(crate) streams: BTreeMap<Name, Arc<Shown>>,
+    /// The streams of which operators see more.
+    pub(crate) private: BTreeMap<Name, Arc<Shown>>,
 }
 
 /// Status of a stream in a snapshot.
@@ -165,23 +175,31 @@ impl Default for Snapshots {
         Self {
             latest: channel(Latest::Nothing).0,
             watchers: Arc::default(),
-            survey: Mutex::default(),
             consoles: Arc::default(),
-            status: SharedStatus::default(),
+            for_everyone: Shared::default(),
+            for_operators: Shared::default(),
         }
     }
 }
 
 impl Snapshots {
+    pub(crate) fn shared(&self, audience: Audience) -> &Shared {
+        match audience {
+            Audience::Everyone => &self.for_everyone,
+            Audience::Operators => &self.for_operators,
+        }
+    }
+
     /// True if there are clients. Otherwise no snapshots are taken, to save work.
     pub(crate) fn are_wanted(&self) -> bool {
         self.latest.receiver_count() > 0
     }
 
     /// Publishes a snapshot.
-    pub(crate) fn show(&self, at: Timestamp, streams: impl IntoIterator<Item = StreamStatus>) {
+    pub(crate) fn show(&self, at: Timestamp, streams: Vec<StreamStatus>, private: Vec<StreamStatus>) {
         let shown = |status: StreamStatus| (status.name.clone(), Arc::new(Shown::new(status)));
-        let look = Arc::new(Snapshot { at, streams: streams.into_iter().map(shown).collect() });
+        let [streams, private] = [streams, private].map(|all| all.into_iter().map(shown).collect());
+        let look = Arc::new(Snapshot { at, streams, private });
         self.latest.send_if_modified(|latest| {
             let goes_on = !matches!(latest, Latest::Over);
             if goes_on {

@@ -14,6 +14,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::outcome::{Outcome, Refusal};
 use causeway_core::partition::{Partition, PartitionId, RaisedFault};
+use causeway_core::privacy::Audience;
 use causeway_core::queue_part::{InvalidQueuePart, QueuePart};
 use causeway_core::run_state::RunState;
 use causeway_core::skip::Skip;
@@ -21,7 +22,7 @@ use causeway_core::state::State;
 use causeway_core::topic::StartPosition;
 use causeway_replication::clock;
 use causeway_replication::gauge::{PartitionFigures, ReadPath};
-use causeway_runtime::status::survey::{PartitionSurvey, rpo_seconds, survey_one};
+use causeway_runtime::status::survey::{PartitionSurvey, rpo_seconds, survey_one_for};
 
 use crate::http::answer::{Answer, Error, json};
 use crate::http::body::{read_json, read_query};
@@ -56,14 +57,14 @@ async fn list(site: Data<AppState>, who: Identity, request: HttpRequest, path: P
     let after = query.after.as_deref().map(part_named).transpose()?;
     let view = who.view(site.context.cluster.view());
     let stream = streams::find(&view, &path)?;
-    let survey = survey_one(&view, &site.context.board, stream);
+    let survey = survey_one_for(who.audience(), &view, &site.context.board, stream);
     let now = clock::now();
     let rest = survey
         .partitions
         .into_iter()
         .filter(|partition| after.as_ref().is_none_or(|after| partition.id.source > *after));
     let named = rest.map(|partition| (&partition.id.source, partition));
-    Ok(json(&paging::first_of(named, query.limit, |partition| shown(&site.context, partition, now))?))
+    Ok(json(&paging::first_of(named, query.limit, |partition| shown(who.audience(), &site.context, partition, now))?))
 }
 
 /// Parses the cursor `next` of a list of partitions.
@@ -75,10 +76,10 @@ async fn show(site: Data<AppState>, who: Identity, path: Path<(String, String, S
     let view = who.view(site.context.cluster.view());
     let (id, _) = find(&view, &path)?;
     let stream = streams::find(&view, &path.0)?;
-    let survey = survey_one(&view, &site.context.board, stream);
+    let survey = survey_one_for(who.audience(), &view, &site.context.board, stream);
     let found = survey.partitions.into_iter().find(|partition| *partition.id == id);
     let partition = found.ok_or_else(|| Error::Refused(Refusal::NoSuchPartition(id.source.to_string())))?;
-    Ok(json(&shown(&site.context, partition, clock::now())))
+    Ok(json(&shown(who.audience(), &site.context, partition, clock::now())))
 }
 
 async fn resolve(
@@ -154,17 +155,20 @@ pub fn fault_view(raised: &RaisedFault, committed: Option<i64>) -> FaultView {
     }
 }
 
-fn shown(context: &AdminContext, partition: PartitionSurvey<'_>, now: Timestamp) -> PartitionView {
+fn shown(audience: Audience, context: &AdminContext, partition: PartitionSurvey<'_>, now: Timestamp) -> PartitionView {
     let PartitionSurvey { id, committed, condition, figures } = partition;
     let retry_at = figures.as_ref().filter(|_| condition.state == RunState::Blocked).and_then(|known| known.retry_at);
     let slow = figures.as_ref().is_some_and(|figures| figures.slow);
     let condition = ConditionView { slow, retry_at, ..condition.into() };
     let position = committed.checkpoint.as_ref().map(|checkpoint| checkpoint.source_next);
     let resolved = committed.resolved.iter().map(|past| ResolvedView {
-        fault: past.fault.clone(),
+        fault: past.fault.seen_by(audience),
         decision: past.resolution.into(),
         at: past.at,
     });
+    let raised = committed.fault.as_ref().map(|it| RaisedFault { fault: it.fault.seen_by(audience), since: it.since });
+    let mut parked = committed.parked.clone();
+    parked.iter_mut().for_each(|record| audience.hide(&mut record.reason));
     PartitionView {
         source: id.source.clone(),
         target: committed.target.clone(),
@@ -176,11 +180,11 @@ fn shown(context: &AdminContext, partition: PartitionSurvey<'_>, now: Timestamp)
         source_incarnation: committed.source_incarnation,
         target_incarnation: committed.target_incarnation,
         checkpoint: committed.checkpoint.clone(),
-        fault: committed.fault.as_ref().map(|raised| fault_view(raised, position)),
+        fault: raised.map(|raised| fault_view(&raised, position)),
         resolved: resolved.collect(),
         rewinds: committed.rewinds,
         activations: committed.activations.clone(),
-        parked: committed.parked.clone(),
+        parked,
         figures: figures.map(|figures| figures_view(context, id, &figures, now)),
     }
 }

@@ -17,7 +17,7 @@ use causeway_core::topic::Endpoint;
 use causeway_core::verified::Difference;
 use causeway_replication::gauge::{PartitionFigures, ReadPath};
 use causeway_replication::{clock, namespace};
-use causeway_runtime::status::survey::{StreamSurvey, survey_one};
+use causeway_runtime::status::survey::{StreamSurvey, survey_one_for};
 use causeway_runtime::telemetry::rates::{
     RatePoint, checkpoint_age_seconds, lag_messages, lag_seconds, worst_rpo_seconds,
 };
@@ -32,7 +32,7 @@ use crate::streams::find;
 pub(crate) async fn show(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>) -> Answer {
     let query: StatusQuery = read_query(&request)?;
     let view = who.view(site.context.cluster.view());
-    let survey = survey_one(&view, &site.context.board, find(&view, &path)?);
+    let survey = survey_one_for(who.audience(), &view, &site.context.board, find(&view, &path)?);
     let history = site.history.lock().unwrap_or_else(PoisonError::into_inner);
     Ok(json(&stream_status(&site.context, &view, &history, &survey, query, clock::now())))
 }

@@ -23,7 +23,6 @@ use crate::http::auth::Credentials;
 use crate::http::body::read_query;
 use crate::http::identity::Identity;
 use crate::http::permission::Permission;
-use crate::http::reasons;
 use crate::http::routing::Route;
 use crate::http::routing::schema::WatchEvent;
 use crate::state::AppState;
@@ -69,8 +68,6 @@ async fn watch(site: Data<AppState>, who: Identity, request: HttpRequest) -> Ans
 
 enum Event {
     Stream(Arc<Shown>),
-    /// The status of a stream without the reason of its fault.
-    ForViewer(String),
     Removed(Name),
     /// End of a snapshot: all differences were sent.
     Snapshot(Timestamp),
@@ -81,7 +78,6 @@ impl Event {
         let mut write = |kind: &str, data: &str| to.extend(["event: ", kind, "\ndata: ", data, "\n\n"]);
         match self {
             Self::Stream(shown) => write("stream", shown.text()),
-            Self::ForViewer(status) => write("stream", status),
             Self::Removed(name) => write("removed", &text(&serde_json::json!({ "name": name }))),
             Self::Snapshot(at) => write("look", &text(&serde_json::json!({ "at": at }))),
         }
@@ -145,11 +141,11 @@ impl Watcher {
             stays
         });
         for (name, shown) in look.streams.iter().filter(|(name, _)| is_wanted(name)) {
+            let shown = look.private.get(name).filter(|_| who.sees_messages()).unwrap_or(shown);
             let mark = shown.mark(query.figures);
             if sent.get(name) != Some(&mark) {
                 sent.insert(name.clone(), mark);
-                let hidden = if who.sees_messages() { None } else { reasons::hidden(shown.text()) };
-                events.push_back(hidden.map_or_else(|| Event::Stream(Arc::clone(shown)), Event::ForViewer));
+                events.push_back(Event::Stream(Arc::clone(shown)));
             }
         }
         events.push_back(Event::Snapshot(look.at));

@@ -131,7 +131,7 @@ impl Letters {
                         events.push(event);
                         batch.push((letter, outcome));
                     }
-                    Err(why) => *outcome = Some(Outcome::Never(why)),
+                    Err(why) => *outcome = Some(Outcome::never(why)),
                 }
             }
             if events.is_empty() {
@@ -145,7 +145,7 @@ impl Letters {
                     Outcome::Split(_) => continue,
                     Outcome::Done(_) | Outcome::Ignored(_) => (result, DeliveryState::Delivered),
                     _ if result.is_trouble() => (Outcome::again(&answer), DeliveryState::DeadLetter),
-                    _ => (Outcome::Never(answer.clone()), DeliveryState::DeadLetter),
+                    _ => (Outcome::never(&answer), DeliveryState::DeadLetter),
                 };
                 *outcome = Some(hidden);
                 if let Some((recorder, (queue, offset))) = recorder.as_ref().zip(letter.place()) {

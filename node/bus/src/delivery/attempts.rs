@@ -8,11 +8,11 @@ use causeway_core::bus::{DeadLetters, Skip, Stop};
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
+use causeway_core::privacy::{Audience, Reason};
 use causeway_core::provenance::REASON_PROPERTY;
 use causeway_replication::clock;
 use causeway_replication::request_error::RequestError;
 use causeway_rocketmq::wire::properties;
-use causeway_runtime::readers::cause::cause;
 use causeway_runtime::readers::run::{Ended, waits};
 use causeway_targets::{Blame, Event, Outcome};
 use tokio::time::Instant;
@@ -38,7 +38,7 @@ struct Shown<'d, 'r> {
 }
 
 impl Shown<'_, '_> {
-    fn show(&mut self, lane: &Lane, event: &Pending, code: ErrorCode, why: &str) {
+    fn show(&mut self, lane: &Lane, event: &Pending, code: ErrorCode, why: impl Into<Reason>) {
         let (run, offset) = (self.delivery.run, event.offset);
         let key = self.key.get_or_insert_with(|| format!("{}@{offset}", lane.name));
         run.set_problem(key, code, why);
@@ -71,6 +71,7 @@ impl Delivery<'_> {
                     recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
                 }
             };
+            let without_secrets = |why: Reason| why.map(|text| self.sender.hide_secrets(text));
             let (mut left, mut wait, mut delivered) = (Vec::<Pending>::new(), Duration::ZERO, 0);
             let (mut outcomes, random) = (outcomes.into_iter(), getrandom::u32().unwrap_or_default());
             let mut result = Ok(());
@@ -86,12 +87,12 @@ impl Delivery<'_> {
                         self.run.count(|counts| counts.filtered += 1);
                         continue;
                     }
-                    Some(Outcome::Never(why)) if result.is_ok() => self.sender.hide_secrets(&why),
+                    Some(Outcome::Never(why)) if result.is_ok() => without_secrets(why),
                     // Trouble of the system counts once for a batch.
                     Some(Outcome::Again { why, after, blame })
                         if result.is_ok() && (blame != Blame::System || wait.is_zero()) =>
                     {
-                        let why = self.sender.hide_secrets(&why);
+                        let why = without_secrets(why);
                         after.into_iter().for_each(|pause| self.sender.pacer.pause(pause));
                         let by_policy = (blame != Blame::System).then(|| {
                             let age = event.failed_at.get_or_insert_with(Instant::now).elapsed();
@@ -101,18 +102,19 @@ impl Delivery<'_> {
                         event.retries += u32::from(by_policy.is_some());
                         if let Some(next) = by_policy.or_else(|| self.never_gives_up(blame).then(|| blocked.failed())) {
                             if wait.is_zero() {
-                                shown.show(lane, &event, ErrorCode::DeliveryFailed, &why);
+                                shown.show(lane, &event, ErrorCode::DeliveryFailed, why.clone());
                             }
                             wait = wait.max(next);
                             self.run.count(|counts| counts.retries += 1);
-                            record(&event, DeliveryState::Retrying, &why);
+                            record(&event, DeliveryState::Retrying, why.whole());
                             left.push(event);
                             continue;
                         }
-                        format!("{why}, after {} retries", event.retries)
+                        let whole = format!("{}, after {} retries", why.whole(), event.retries);
+                        why.with_private(whole)
                     }
                     Some(Outcome::Blocked { code, why }) if wait.is_zero() => {
-                        shown.show(lane, &event, code, &self.sender.hide_secrets(&why));
+                        shown.show(lane, &event, code, without_secrets(why));
                         wait = blocked.failed();
                         left.push(event);
                         continue;
@@ -123,10 +125,10 @@ impl Delivery<'_> {
                     }
                 };
                 match self.give_up(lane, &event, &why, &mut shown).await {
-                    Ok(Some(state)) => record(&event, state, &why),
+                    Ok(Some(state)) => record(&event, state, why.whole()),
                     // The target stops at its first open event only, so that everything before it is done.
                     Ok(None) if left.is_empty() => {
-                        record(&event, DeliveryState::Stopped, &why);
+                        record(&event, DeliveryState::Stopped, why.whole());
                         let id = event.id();
                         result = Err(Unfinished { offset: event.offset, stop: Some((event.offset + 1, id, why)) });
                     }
@@ -157,7 +159,9 @@ impl Delivery<'_> {
     fn why_not_sent(&self, lane: &Lane, pending: &Pending) -> Option<String> {
         match pending {
             Pending { event: Err((_, why)), .. } | Pending { refused: Some(why), .. } => Some(why.clone()),
-            _ => self.skipped(lane, pending).map(|stop| format!("an operator has skipped it: {}", stop.problem.why)),
+            _ => self
+                .skipped(lane, pending)
+                .map(|stop| format!("an operator has skipped it: {}", stop.problem.reason().whole())),
         }
     }
 
@@ -171,7 +175,7 @@ impl Delivery<'_> {
     async fn attempt(&self, lane: &Lane, pending: &[Pending]) -> Result<Attempt, Ended> {
         if let Some(why) = pending.first().and_then(|first| self.why_not_sent(lane, first)) {
             self.run.may_send()?;
-            return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::Never(why)] });
+            return Ok(Attempt { at: clock::now(), took: Duration::ZERO, outcomes: vec![Outcome::never(why)] });
         }
         let request = self.run.unless_ended(self.requests.begin()).await?.ok_or(Ended)?;
         let events: Vec<Event> = pending
@@ -196,7 +200,7 @@ impl Delivery<'_> {
         &self,
         lane: &Lane,
         event: &Pending,
-        why: &str,
+        why: &Reason,
         shown: &mut Shown<'_, '_>,
     ) -> Result<Option<DeliveryState>, Ended> {
         if self.spec.errors_tolerance == ErrorsTolerance::None && self.skipped(lane, event).is_none() {
@@ -204,7 +208,7 @@ impl Delivery<'_> {
         }
         let (reader, id) = (&self.run.id, event.event.as_ref().ok().map(Event::id));
         let Some(place) = &self.spec.dead_letters else {
-            let why = cause(Some(ErrorCode::DeliveryFailed), why);
+            let why = why.seen_by(Audience::Everyone);
             tracing::warn!(%reader, queue = lane.queue, offset = event.offset, event = id, why, "dropped an event");
             self.run.count(|counts| counts.dropped += 1);
             return Ok(Some(DeliveryState::Dropped));
@@ -212,18 +216,18 @@ impl Delivery<'_> {
         let mut waits = waits();
         loop {
             self.run.may_send()?;
-            match self.write_dead_letter(place, lane, event, why).await {
+            match self.write_dead_letter(place, lane, event, why.whole()).await {
                 Ok(()) => {
                     self.run.count(|counts| counts.dead_letters += 1);
                     return Ok(Some(DeliveryState::DeadLetter));
                 }
-                Err(NotWritten::Refused(refusal)) => {
-                    let refusal = cause(Some(ErrorCode::InstanceRefused), &refusal);
-                    tracing::error!(%reader, event = id, refusal, "an event cannot become a dead letter");
+                // The refusal can quote the event.
+                Err(NotWritten::Refused(_)) => {
+                    tracing::error!(%reader, event = id, "an event cannot become a dead letter");
                     return Ok(None);
                 }
                 Err(NotWritten::Failed(error)) => {
-                    shown.show(lane, event, error.code, &format!("a dead letter is not stored: {error}"));
+                    shown.show(lane, event, error.code, format!("a dead letter is not stored: {error}"));
                     self.run.sleep(waits.failed()).await?;
                 }
             }

@@ -12,6 +12,7 @@ use causeway_core::bus::{Catalog, KafkaSource, Position, ReadOptions};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
 use causeway_core::name::Name;
+use causeway_core::privacy::Reason;
 use causeway_replication::request_error::RequestError;
 use causeway_runtime::readers::run::{Ended, Run, WHOLE, waits};
 use causeway_targets::Outcome;
@@ -52,12 +53,27 @@ pub(crate) fn cluster(buses: &Buses, catalog: &Catalog, connection: &Name) -> Re
     revealed.read(KafkaCluster::new).map(|(cluster, _)| cluster)
 }
 
-async fn request<T>(request: impl Future<Output = Result<T, Outcome>>) -> Result<T, RequestError> {
+/// A failed request, with the public form of its reason.
+struct Failure(ErrorCode, Reason);
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        Self(error.code, error.why.into())
+    }
+}
+
+impl From<Failure> for RequestError {
+    fn from(Failure(code, why): Failure) -> Self {
+        Self::new(code, why.whole())
+    }
+}
+
+async fn request<T>(request: impl Future<Output = Result<T, Outcome>>) -> Result<T, Failure> {
     match timeout(REQUEST_TIMEOUT, request).await {
         Ok(Ok(result)) => Ok(result),
-        Ok(Err(Outcome::Blocked { code, why })) => Err(RequestError::new(code, why)),
-        Ok(Err(other)) => Err(RequestError::new(ErrorCode::DeliveryFailed, other.text())),
-        Err(_) => Err(RequestError::new(ErrorCode::TimedOut, "Kafka did not answer in time")),
+        Ok(Err(Outcome::Blocked { code, why })) => Err(Failure(code, why)),
+        Ok(Err(other)) => Err(Failure(ErrorCode::DeliveryFailed, other.reason())),
+        Err(_) => Err(Failure(ErrorCode::TimedOut, "Kafka did not answer in time".into())),
     }
 }
 
@@ -97,7 +113,7 @@ enum Again {
 
 enum Interrupted {
     Ended,
-    Failed(RequestError),
+    Failed(Failure),
 }
 
 impl From<Ended> for Interrupted {
@@ -106,9 +122,9 @@ impl From<Ended> for Interrupted {
     }
 }
 
-impl From<RequestError> for Interrupted {
-    fn from(error: RequestError) -> Self {
-        Self::Failed(error)
+impl From<Failure> for Interrupted {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
     }
 }
 
@@ -147,8 +163,8 @@ pub(super) async fn run(
                     readers.push(source.keep_reading(number));
                 }
             }
-            Ok(Err(error)) => {
-                run.set_problem(WHOLE, error.code, &error.why);
+            Ok(Err(Failure(code, why))) => {
+                run.set_problem(WHOLE, code, why);
                 pause = waits.failed();
             }
             Err(Ended) => break,
@@ -161,7 +177,7 @@ pub(super) async fn run(
 
 impl Source<'_> {
     /// Reads the secrets again each time.
-    fn reader(&self) -> Result<&KafkaReader, RequestError> {
+    fn reader(&self) -> Result<&KafkaReader, Failure> {
         let cluster = cluster_of(self.outlet.buses(), self.origin)?;
         let Some(reader) = self.reader.get() else {
             return Ok(self.reader.get_or_init(|| KafkaReader::new(cluster, &self.origin.topic)));
@@ -171,10 +187,10 @@ impl Source<'_> {
     }
 
     /// Lists the partitions, and gives each a position. An added one is read whole, whatever its times are.
-    async fn discover(&self) -> Result<Vec<i32>, RequestError> {
+    async fn discover(&self) -> Result<Vec<i32>, Failure> {
         let (Self { run, origin, .. }, reader) = (self, self.reader()?);
         let Some(topic) = request(reader.topic()).await? else {
-            return Err(RequestError::new(ErrorCode::DeliveryFailed, missing_topic(&origin.topic).text()));
+            return Err(Failure(ErrorCode::DeliveryFailed, missing_topic(&origin.topic).reason()));
         };
         let new: Vec<i32> = topic.partitions().filter(|number| run.position(&number.to_string()).is_none()).collect();
         let is_first = new.contains(&0) && run.position(CREATED_LATER).is_none();
@@ -197,9 +213,10 @@ impl Source<'_> {
                     run.forget(&lane);
                     run.sleep(DISCOVERY_INTERVAL).await
                 }
-                Err(Interrupted::Failed(error)) => {
+                Err(Interrupted::Failed(Failure(code, why))) => {
                     run.set_end(&lane, None);
-                    run.back_off(&lane, &error, &mut waits).await
+                    run.set_problem(&lane, code, why);
+                    run.sleep(waits.failed()).await
                 }
                 Err(Interrupted::Ended) => Err(Ended),
             };

@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use causeway_core::bus::{OnLoss, Skip};
+use causeway_core::privacy::Reason;
 
 use super::run::{Ended, Run};
 
-pub(super) const REPLACED: &str = "its queue was truncated or created again, so unread events may be lost";
+const REPLACED: &str = "its queue was truncated or created again, so unread events may be lost";
 
 /// Stands for the queue of the events that a move leaves behind. No broker has a `:` in its name.
 const UNCOPIED: &str = "link:uncopied";
@@ -24,7 +25,7 @@ impl Run {
         }
         self.wait_until_done(lane, offsets.start).await?;
         let why = format!("{} events were gone before they were read", offsets.end.abs_diff(offsets.start));
-        self.stop_at(Skip { queue: lane.to_owned(), offsets }, None, &why);
+        self.stop_at(Skip { queue: lane.to_owned(), offsets }, None, Reason::public(why));
         Err(Ended)
     }
 
@@ -40,7 +41,7 @@ impl Run {
         }
         let why = format!("at least {count} scheduled times were missed, which are too many to make up");
         let offsets = first..first.saturating_add_unsigned(count);
-        self.stop_at(Skip { queue: MISSED.to_owned(), offsets }, None, &why);
+        self.stop_at(Skip { queue: MISSED.to_owned(), offsets }, None, Reason::public(why));
         Err(Ended)
     }
 
@@ -62,7 +63,8 @@ impl Run {
             self.forget_skips(lane);
             return Ok(());
         }
-        self.stop_at(Skip::replacement(lane, position.map_or(0, |position| position.next)), None, REPLACED);
+        let at = Skip::replacement(lane, position.map_or(0, |position| position.next));
+        self.stop_at(at, None, Reason::public(REPLACED.to_owned()));
         Err(Ended)
     }
 
@@ -81,7 +83,7 @@ impl Run {
         self.stop_at(
             Skip { queue: UNCOPIED.to_owned(), offsets: from..from.saturating_add_unsigned(count) },
             None,
-            &why,
+            Reason::public(why),
         );
         Err(Ended)
     }

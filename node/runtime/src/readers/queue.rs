@@ -245,7 +245,7 @@ impl<'r> QueueReader<'r> {
             // It was damaged after it was read.
             Fault::DamagedRecord { offset, .. } if offset < from => Ok(Some(Part::up_to(Position::at(from)))),
             fault => {
-                run.stop_at(Skip { queue: self.name.clone(), offsets: from..from + 1 }, None, &fault.to_string());
+                run.stop_at(Skip { queue: self.name.clone(), offsets: from..from + 1 }, None, &fault);
                 Ok(None)
             }
         }

@@ -9,6 +9,7 @@ use causeway_core::backoff::Backoff;
 use causeway_core::bus::{Counts, Moved, OnLoss, Position, Problem, Progress, Reader, ReaderId, Replay, Skip, Stop};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
+use causeway_core::privacy::{Audience, Reason, one_line};
 use causeway_core::state::State;
 use causeway_core::topic::Endpoint;
 use causeway_replication::lease::LeaseGuard;
@@ -16,7 +17,6 @@ use causeway_replication::request_error::RequestError;
 use causeway_replication::{StopSignal, clock};
 use tokio::sync::watch;
 
-use super::cause::{cause, one_line};
 use super::feed::Feeds;
 use super::queue::Turns;
 
@@ -195,13 +195,14 @@ impl Run {
     }
 
     /// Shows a problem until [`Self::clear`] is called with the same key. Logs its beginning.
-    pub fn set_problem(&self, key: &str, code: ErrorCode, why: &str) {
-        let (mut live, why) = (self.live(), one_line(why));
+    pub fn set_problem(&self, key: &str, code: ErrorCode, why: impl Into<Reason>) {
+        let (why, version) = (why.into().with_code(code).map(one_line), self.view.borrow().cluster_version);
+        let mut live = self.live();
         if live.problems.is_empty() {
-            tracing::warn!(reader = %self.id, %code, why = cause(Some(code), &why), "waits and retries");
+            tracing::warn!(reader = %self.id, %code, why = why.seen_by(Audience::Everyone), "waits and retries");
         }
         let since = live.problems.get(key).map_or_else(clock::now, |problem| problem.since);
-        live.problems.insert(key.to_owned(), Problem { code: code.number(), why, since });
+        live.problems.insert(key.to_owned(), Problem::new(code, &why, since, version));
     }
 
     pub(super) fn has_problem(&self, key: &str) -> bool {
@@ -231,11 +232,11 @@ impl Run {
     }
 
     /// Ends the run at events that need a decision.
-    pub fn stop_at(&self, at: Skip, event: Option<String>, why: &str) {
-        let (code, why) = (ErrorCode::EventStopped, one_line(why));
-        let (offset, cause) = (at.offsets.start, cause(Some(code), &why));
+    pub fn stop_at(&self, at: Skip, event: Option<String>, why: impl Into<Reason>) {
+        let (code, why) = (ErrorCode::EventStopped, why.into().map(one_line));
+        let (offset, cause) = (at.offsets.start, why.seen_by(Audience::Everyone));
         tracing::error!(reader = %self.id, %code, queue = at.queue, offset, event, why = cause, "stopped");
-        let problem = Problem { code: code.number(), why, since: clock::now() };
+        let problem = Problem::new(code, &why, clock::now(), self.view.borrow().cluster_version);
         self.live().stop.get_or_insert(Stop { at, event, problem });
         self.end.stop();
     }

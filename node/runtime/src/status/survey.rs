@@ -38,8 +38,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{Epoch, StreamId, Timestamp};
 use causeway_core::partition::{Partition, PartitionId};
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::source_queue::QueuePhase;
 use causeway_core::state::State;
@@ -104,6 +106,13 @@ impl<'a> StreamSurvey<'a> {
         ended.any(|committed| committed.uncopied().is_some_and(|messages| messages > 0))
     }
 
+    /// The survey for operators, if this one for everyone may lack a reason of the stream.
+    #[must_use]
+    pub fn for_operators(&self, view: &'a State, board: &StatusBoard) -> Option<Self> {
+        let is_hidden = self.condition.code.is_some_and(ErrorCode::can_quote);
+        is_hidden.then(|| survey_one_for(Audience::Operators, view, board, self.committed))
+    }
+
     /// Number of parked messages.
     #[must_use]
     pub fn parked_messages(&self) -> usize {
@@ -164,14 +173,30 @@ impl Ownership {
     }
 }
 
-/// Surveys every stream, sorted by name.
+/// Surveys every stream, sorted by name. No reason quotes a message.
 #[must_use]
 pub fn survey<'a>(view: &'a State, board: &StatusBoard) -> Vec<StreamSurvey<'a>> {
-    view.streams.values().map(|stream| survey_one(view, board, stream)).collect()
+    survey_for(Audience::Everyone, view, board)
 }
 
 #[must_use]
+pub fn survey_for<'a>(audience: Audience, view: &'a State, board: &StatusBoard) -> Vec<StreamSurvey<'a>> {
+    view.streams.values().map(|stream| survey_one_for(audience, view, board, stream)).collect()
+}
+
+/// Surveys one stream. No reason quotes a message.
+#[must_use]
 pub fn survey_one<'a>(view: &'a State, board: &StatusBoard, stream: &'a Stream) -> StreamSurvey<'a> {
+    survey_one_for(Audience::Everyone, view, board, stream)
+}
+
+#[must_use]
+pub fn survey_one_for<'a>(
+    audience: Audience,
+    view: &'a State,
+    board: &StatusBoard,
+    stream: &'a Stream,
+) -> StreamSurvey<'a> {
     let measured: Vec<_> = {
         let reading = board.read();
         let mut all = reading.of(stream.id).into_iter().peekable();
@@ -182,7 +207,12 @@ pub fn survey_one<'a>(view: &'a State, board: &StatusBoard, stream: &'a Stream) 
         };
         view.partitions_of(stream.id).map(of).collect()
     };
-    let look = |(id, committed, figures): (&'a PartitionId, &'a Partition, Option<PartitionFigures>)| {
+    let look = |(id, committed, mut figures): (&'a PartitionId, &'a Partition, Option<PartitionFigures>)| {
+        if let Some(Condition { why: Some(why), code: Some(code), .. }) = figures.as_mut().map(|it| &mut it.condition)
+            && code.can_quote()
+        {
+            audience.hide(why);
+        }
         let measured = figures.as_ref().map(|figures| Measured {
             epoch: figures.epoch,
             condition: &figures.condition,
@@ -191,7 +221,7 @@ pub fn survey_one<'a>(view: &'a State, board: &StatusBoard, stream: &'a Stream) 
         let is_reported =
             committed.owner.is_some() && measured.is_some_and(|measured| is_present(measured.epoch, committed));
         let ownership = if is_reported { Ownership::default() } else { Ownership::of(id, committed, view, board) };
-        let condition = partition_condition(stream, committed, measured, &ownership);
+        let condition = partition_condition(audience, stream, committed, measured, &ownership);
         let condition = queue_life::condition(id, committed, condition);
         let figures = figures.filter(|figures| is_present(figures.epoch, committed));
         PartitionSurvey { id, committed, condition, figures: figures.map(|figures| with_committed(figures, committed)) }
@@ -248,13 +278,14 @@ const NOT_STARTED: &str = "it was not started yet: causeway stream resume starts
 /// State of a partition; see the first table of this module.
 #[must_use]
 pub fn partition_condition(
+    audience: Audience,
     stream: &Stream,
     committed: &Partition,
     measured: Option<Measured<'_>>,
     ownership: &Ownership,
 ) -> Condition {
     if let Some(raised) = &committed.fault {
-        let (why, code) = (Some(raised.fault.to_string()), Some(raised.fault.code()));
+        let (why, code) = (Some(raised.fault.seen_by(audience).to_string()), Some(raised.fault.code()));
         return Condition { state: RunState::Faulted, since: raised.since, why, code };
     }
     if stream.desired == DesiredState::Paused {

@@ -4,6 +4,7 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::fault::Fault;
 use causeway_core::ids::{Epoch, NodeId, Timestamp};
 use causeway_core::partition::{PartitionId, RaisedFault};
+use causeway_core::privacy::Audience;
 use causeway_core::run_state::{Condition, RunState};
 use causeway_core::source_queue::{QueueEnd, QueuePhase, SourceQueue};
 use causeway_core::stream::DesiredState;
@@ -33,8 +34,9 @@ fn a_partition_shows_fault_then_pause_then_ownership_then_gauge() {
     let running = condition(RunState::Running, 5, None);
     let measured = |runs| Some(Measured { epoch: committed.epoch, condition: &running, runs });
     let (runs, rests) = (measured(true), measured(false));
-    let partition_condition =
-        |stream: &_, committed: &_, measured| partition_condition(stream, committed, measured, &Ownership::default());
+    let partition_condition = |stream: &_, committed: &_, measured| {
+        partition_condition(Audience::Operators, stream, committed, measured, &Ownership::default())
+    };
     committed.owner = None;
     assert_eq!(partition_condition(&stream, &committed, runs).state, RunState::Ready);
     committed.owner = Some(NodeId(1));
@@ -65,7 +67,8 @@ fn a_partition_whose_owner_is_not_heard_starts_and_says_so() {
         since: Timestamp(50),
         silent: silent.map(|heard| ("node-2".to_owned(), Timestamp(heard))),
     };
-    let shown = |measured, silent| partition_condition(&stream, &committed, measured, &known(silent));
+    let shown =
+        |measured, silent| partition_condition(Audience::Operators, &stream, &committed, measured, &known(silent));
     assert_eq!(shown(measured(committed.epoch), None), running);
     let missing = shown(None, None);
     assert_eq!((missing.state, missing.since), (RunState::Starting, Timestamp(50)), "not since the stream exists");
@@ -76,7 +79,7 @@ fn a_partition_whose_owner_is_not_heard_starts_and_says_so() {
     let taken_over = shown(measured(of_before), None);
     assert_eq!((taken_over.state, taken_over.since), (RunState::Starting, Timestamp(50)), "it ran under another owner");
     committed.owner = None;
-    let nobodys = partition_condition(&stream, &committed, None, &known(None));
+    let nobodys = partition_condition(Audience::Operators, &stream, &committed, None, &known(None));
     assert_eq!((nobodys.state, nobodys.since), (RunState::Ready, Timestamp(50)));
 }
 

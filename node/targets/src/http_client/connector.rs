@@ -15,7 +15,7 @@ use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use tower_service::Service;
 
-use crate::guard::{Error, Guard};
+use crate::guard::{Error, Guard, unreachable};
 use crate::parameters::{Parameters, Url};
 use crate::settings::{Certificates, Proxy};
 use crate::tls::{self, Stream};
@@ -62,10 +62,7 @@ impl Connector {
                 return Ok(Transport { is_forwarded: true, ..self.call(proxy).await? });
             }
             let mut tunnel = self.proxy_login.take().into_iter().fold(Tunnel::new(proxy, self), Tunnel::with_auth);
-            let opened = tunnel
-                .call(uri)
-                .await
-                .map_err(|error| Error::Unreachable(format!("{address} is unreachable: {}", with_causes(&error))))?;
+            let opened = tunnel.call(uri).await.map_err(|error| unreachable(&address, with_causes(&error)))?;
             tls::secure(opened.stream.into_inner(), &address, tls.as_ref()).await?
         } else {
             tls::secure(self.guard.connect(&address).await?, &address, tls.as_ref()).await?

@@ -217,7 +217,7 @@ impl Protocol for Kafka {
             if let Err(Outcome::Blocked { why, .. }) = &leader
                 && self.has_partitions_of_events()
             {
-                return Ok(vec![Outcome::unclear(why)]);
+                return Ok(vec![Outcome::unclear(why.clone())]);
             }
             by_leader.entry(leader?).or_default().entry((name, partition)).or_default().push(record);
             partitions.push(Some((name, partition)));
@@ -324,14 +324,15 @@ impl Kafka {
                         && self.message.timestamp.is_none()
                         && !self.message.mirror =>
                 {
-                    Outcome::again(failure.text())
+                    Outcome::again(failure.reason())
                 }
                 Err(failure)
                     if [InvalidRecord.code(), CorruptMessage.code()].contains(&each.error_code)
                         && self.message.key.is_none()
                         && !self.message.mirror =>
                 {
-                    Outcome::blocked(format!("{}: a compacted topic needs a key", failure.text()))
+                    let why = format!("{}: a compacted topic needs a key", failure.text());
+                    Outcome::blocked(failure.reason().with_private(why))
                 }
                 Err(failure) => failure,
             };

@@ -158,7 +158,7 @@ impl Table {
 
 /// Decodes a value of Debezium by its column, where that leaves no doubt.
 fn guess(value: &Value, Column { name, kind, .. }: &Column) -> Result<Value, Outcome> {
-    let wrong = || Outcome::Never(format!("the value of {name} does not fit its type {kind}"));
+    let wrong = || Outcome::never(format!("the value of {name} does not fit its type {kind}"));
     match (value, kind.as_str()) {
         (Value::Text(text), _) if kind == "bytea" || kind.ends_with("blob") || kind.ends_with("binary") => {
             changes::bytes(text).ok_or_else(wrong)

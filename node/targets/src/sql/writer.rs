@@ -70,7 +70,7 @@ impl Step<'_> {
         if found == 0 && matches!(self, Self::Bound(Bound { needs_row: true, .. })) {
             let why =
                 "its row is not in the table, and it lacks a large column: set REPLICA IDENTITY FULL at the source";
-            return Err(Outcome::Never(why.to_owned()));
+            return Err(Outcome::never(why));
         }
         Ok(())
     }

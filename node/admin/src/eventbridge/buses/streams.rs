@@ -9,7 +9,7 @@ use causeway_api::event_stream::{EventSourceSettings, PutEventStream};
 use causeway_api::expected::reworded;
 use causeway_bus::settings::shown_event_stream;
 use causeway_bus::status;
-use causeway_bus::warnings::{self, VERSION};
+use causeway_bus::warnings;
 use causeway_core::bus::{BusCommand, EventStreamSpec, Object, ObjectId, ReaderId, Stored};
 use causeway_core::command::{Command, Envelope};
 use causeway_core::name::Name;
@@ -144,7 +144,7 @@ impl Action<'_> {
             before.and_then(|before| before.spec.source.origin()),
         );
         let (kind, sink) = self.kind_in("Sink")?;
-        let (mut target, outline) = sinks::import(&kind, &sink, Members(&run), view.cluster_version)?;
+        let (mut target, outline) = sinks::import(&kind, &sink, Members(&run))?;
         if kind == ROCKETMQ_SINK {
             let end =
                 End::of_sink(&serde_json::from_value(sink).map_err(|error| Fault::invalid("Sink", reworded(&error)))?)?;
@@ -168,8 +168,9 @@ impl Action<'_> {
         {
             self.parameters.new_text(parameter).into_iter().for_each(|given| given.clone_into(value));
         }
+        // Without it, nodes of 0.3.0 warn that the run options have no effect.
         let version = json!(view.cluster_version);
-        let sent = [("Source", sent_source), ("Sink", outline), ("RunOptions", run), (VERSION, version)]
+        let sent = [("Source", sent_source), ("Sink", outline), ("RunOptions", run), ("Version", version)]
             .map(|(name, value)| (name.to_owned(), value));
         request.about.annotations.extend(annotation(Map::from_iter(sent))?.map(|text| (ANNOTATION.to_owned(), text)));
         let name = self.store_event_stream(&request, before.map(|before| before.version), needs).await?;
@@ -235,9 +236,9 @@ impl Action<'_> {
         }
         let mut spec = self.checker(&view).event_stream(request).map_err(refuse)?;
         let before = view.catalog.streams.get(&spec.name).and_then(|before| before.spec.source.origin());
-        spec.extensions.options.resets += u32::from(asks_for_reset(&view, before, spec.source.origin()));
+        spec.extensions.options.resets += u32::from(asks_for_reset(before, spec.source.origin()));
         let (name, stream) = (spec.name.clone(), Object::Stream(Arc::new(spec)));
-        crate::buses::objects::check(self.site, self.who, &view, &stream, version)?;
+        crate::buses::objects::check(self.who, &view, &stream, version)?;
         if let Some(ends) = &needs.instances {
             ends.register(self.site, self.who).await?;
         }
@@ -250,9 +251,10 @@ impl Action<'_> {
     pub(in crate::eventbridge) fn shown_event_streaming(&self, view: &State, stream: &EventStreamSpec) -> Value {
         let (request, sent) = (shown_event_stream(view, stream), kept(stream.about.annotations.get(ANNOTATION)));
         let id = ReaderId::Stream(stream.name.clone());
-        let status =
-            view.readers.get(&id).and_then(|reader| status::of(view, &self.site.context.board.letters, &id, reader));
-        let status = status.map(|status| crate::buses::seen_by(self.who, status));
+        let status = view
+            .readers
+            .get(&id)
+            .and_then(|reader| status::of(self.who.audience(), view, &self.site.context.board.letters, &id, reader));
         let word = match (stream.desired, status.as_ref().map(|status| status.state)) {
             (DesiredState::Ready, _) => "READY",
             (DesiredState::Paused, _) => "PAUSED",

@@ -9,7 +9,7 @@ use causeway_targets::kafka::{KafkaPartition, KafkaReader, KafkaTopic, Start};
 use futures::future::try_join_all;
 
 use super::records::Records;
-use super::{CREATED_LATER, SERVICE, cluster_of, epoch_lane, id_lane, request};
+use super::{CREATED_LATER, Failure, SERVICE, cluster_of, epoch_lane, id_lane, request};
 use crate::Buses;
 use crate::cloud_event::{NewEvent, Stamp};
 
@@ -24,7 +24,7 @@ pub(super) async fn offsets(
     topic: &KafkaTopic,
     numbers: &[i32],
     start: Start,
-) -> Result<Offsets, RequestError> {
+) -> Result<Offsets, Failure> {
     let mut offsets: Offsets = numbers.iter().filter_map(|number| Some((id_lane(*number), topic.id()?))).collect();
     // All exist until the end, so that their connections stay open.
     let partitions = numbers.iter().map(|number| Ok((*number, KafkaPartition::new(reader, topic, *number)?)));
@@ -48,7 +48,7 @@ fn reader_of(buses: &Buses, origin: &KafkaSource) -> Result<KafkaReader, Request
 pub(crate) async fn ends(buses: &Buses, origin: &KafkaSource) -> Result<Offsets, RequestError> {
     let reader = reader_of(buses, origin)?;
     match request(reader.topic()).await? {
-        Some(topic) => offsets(&reader, &topic, &Vec::from_iter(topic.partitions()), Start::Latest).await,
+        Some(topic) => Ok(offsets(&reader, &topic, &Vec::from_iter(topic.partitions()), Start::Latest).await?),
         None => Ok([(CREATED_LATER.to_owned(), 0)].into()),
     }
 }
