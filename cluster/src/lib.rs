@@ -27,7 +27,7 @@ pub mod transport;
 
 pub use causeway_storage::Error as StorageError;
 pub use causeway_storage::archive::{self, archive_data, is_free};
-pub use causeway_storage::{inspect, settled};
+pub use causeway_storage::{inspect, replace_file, settled};
 pub use error::{ChangeRefusal, Error, Fatal, MessageFault};
 pub use group::{
     Backup, ErrorExplainer, Figures, Group, Joined, LeaseGrant, Network, REJOIN_HINT, REMOVED_MESSAGE, SharedData,

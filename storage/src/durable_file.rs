@@ -15,7 +15,10 @@ pub(crate) const UNFINISHED: &str = "unfinished";
 
 /// Replaces `path` by the concatenated `parts`: writes a temporary file, then fsync, rename, and fsync of the
 /// directory.
-pub(crate) fn replace(path: &Path, parts: &[&[u8]]) -> Result<(), Error> {
+///
+/// # Errors
+/// The step that failed, with its path.
+pub fn replace(path: &Path, parts: &[&[u8]]) -> Result<(), Error> {
     let unfinished = unfinished(path);
     let mut file = File::create(&unfinished).map_err(Error::io("create", &unfinished))?;
     for part in parts {

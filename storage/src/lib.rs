@@ -28,6 +28,7 @@ pub mod starts;
 mod table;
 
 pub use db::{Db, Settings};
+pub use durable_file::replace as replace_file;
 pub use error::Error;
 
 #[cfg(test)]

@@ -9,9 +9,9 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use causeway_cluster::Group;
+use causeway_cluster::{Group, replace_file};
 use causeway_core::audit::{Change, Request};
-use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::{Instance, InstanceSpec};
 use causeway_core::name::Name;
@@ -80,7 +80,7 @@ pub(super) async fn follow(cluster: &Group, config: &NodeConfig, time_limit: Opt
         let edits = edits(&known, &seen(&file.spec, &registered.spec));
         let mut is_done = true;
         if !edits.is_empty() {
-            let command = change(&config.node.name, &file.spec, &registered, &edits, cluster.view().cluster_version);
+            let command = change(&config.node.name, &file.spec, &registered, &edits);
             match agree(cluster, "register an instance", command, time_limit).await {
                 Ok(_) => tracing::info!(instance = %name, "instance changed from the configuration"),
                 Err(error) => {
@@ -101,7 +101,7 @@ pub(super) async fn follow(cluster: &Group, config: &NodeConfig, time_limit: Opt
     }
 }
 
-fn change(node: &Name, file: &InstanceSpec, registered: &Instance, edits: &[&Setting], version: u16) -> Command {
+fn change(node: &Name, file: &InstanceSpec, registered: &Instance, edits: &[&Setting]) -> Command {
     let mut spec = registered.spec.clone();
     edits.iter().for_each(|setting| (setting.copy)(&mut spec, file));
     let changes = edits.iter().map(|setting| Change {
@@ -118,7 +118,7 @@ fn change(node: &Name, file: &InstanceSpec, registered: &Instance, edits: &[&Set
         changes: changes.collect(),
     };
     let command = Command::put_instance(spec, registered.identity, Some(registered.version));
-    if version < AUDITED_SINCE { command } else { Command::Audited { request, command: Box::new(command) } }
+    Command::Audited { request, command: Box::new(command) }
 }
 
 fn report(file: &InstanceConfig, registered: &Instance) {
@@ -135,10 +135,7 @@ fn report(file: &InstanceConfig, registered: &Instance) {
 }
 
 fn store(path: &Path, all: &BTreeMap<Name, Seen>) -> io::Result<()> {
-    let unfinished = path.with_extension("unfinished");
-    fs::write(&unfinished, serde_json::to_vec(all)?)?;
-    fs::File::open(&unfinished)?.sync_all()?;
-    fs::rename(unfinished, path)
+    replace_file(path, &[&serde_json::to_vec(all)?]).map_err(io::Error::other)
 }
 
 #[cfg(test)]
