@@ -3,9 +3,8 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
+use crate::clock;
 use crate::ids::Timestamp;
-
-pub use crate::time_text::time;
 
 /// Text for an unknown figure.
 pub const UNKNOWN: &str = "unknown";
@@ -105,6 +104,12 @@ pub fn seconds(value: f64) -> String {
 #[must_use]
 pub fn seconds_or_unknown(value: Option<f64>) -> String {
     value.map_or_else(|| UNKNOWN.to_owned(), seconds)
+}
+
+/// `2026-11-20 08:00:05 UTC`; outside the years 0 to 9999, `timestamp:` and the milliseconds.
+#[must_use]
+pub fn time(at: Timestamp) -> String {
+    clock::utc(at).map_or_else(|| format!("timestamp:{}", at.0), |time| time.strftime("%F %T UTC").to_string())
 }
 
 /// Time since a moment, as text.

@@ -44,7 +44,7 @@ pub(crate) fn give_key(fixture: &Fixture, user: &str) {
 /// Creates a request like the Python SDK.
 fn signed(key: &str, secret: &str, action: &str, form: &[(&str, String)]) -> TestRequest {
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
-    let date = causeway_core::time_text::time(clock::now()).replace(' ', "T").replace("TUTC", "Z");
+    let date = causeway_core::format::time(clock::now()).replace(' ', "T").replace("TUTC", "Z");
     let nonce = random_id();
     let payload = hex::encode(Sha256::digest(&body));
     let headers = [
@@ -136,8 +136,7 @@ async fn a_stream_lives_from_creation_to_removal() {
     assert_eq!((listed["Total"].as_u64(), listed["NextToken"].as_str()), (Some(3), Some("after:orders")));
     let unknown = asked(&fixture, "ann", "ListEventStreamings", &[("NextToken", "made up".to_owned())]).await;
     assert_eq!((unknown.0, unknown.1["Code"].as_str()), (400, Some("NextTokenInvalid")));
-    // The first release gave the name as its token.
-    let rest = ask("ListEventStreamings", &[("NextToken", "orders".to_owned())]).await["Data"].clone();
+    let rest = ask("ListEventStreamings", &[("NextToken", "after:orders".to_owned())]).await["Data"].clone();
     assert_eq!(
         (rest["EventStreamings"][0]["EventStreamingName"].as_str(), rest["NextToken"].as_str()),
         (Some("payments"), Some(""))

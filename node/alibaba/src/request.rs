@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use causeway_core::format::time;
 use causeway_core::ids::Timestamp;
-use causeway_core::time_text::time;
 use causeway_rocketmq::Credentials;
 use http::Method;
 use http_body_util::Full;

@@ -3,8 +3,8 @@
 
 use std::fmt;
 
+use causeway_core::clock::parse_time;
 use causeway_core::ids::Timestamp;
-use causeway_core::time_text::parse_time;
 use causeway_core::topic::StartPosition;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};

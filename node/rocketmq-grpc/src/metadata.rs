@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use causeway_rocketmq::{Credentials, Error};
-use time::OffsetDateTime;
+use jiff::Timestamp;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 /// Version of Apache's client whose behaviour this one has. Some servers choose their response by it.
@@ -75,11 +75,7 @@ fn authorization(credentials: &Credentials, date_time: &str) -> String {
 
 /// Formats a time in UTC as `20260131T235959Z`.
 fn date_time(now: SystemTime) -> String {
-    let seconds = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-    let time = i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
-    let time = time.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (year, month, day) = (time.year(), u8::from(time.month()), time.day());
-    format!("{year:04}{month:02}{day:02}T{:02}{:02}{:02}Z", time.hour(), time.minute(), time.second())
+    Timestamp::try_from(now).unwrap_or_default().strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 /// The error does not contain the text, because it may be a secret.

@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use causeway_api::node_figures::TaskFigures;
 use causeway_core::backoff::Backoff;
+use causeway_core::format::time;
 use causeway_core::ids::Timestamp;
-use causeway_core::time_text::time;
 use causeway_replication::clock;
 use futures::FutureExt;
 use tokio::sync::watch;

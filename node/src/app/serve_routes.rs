@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use causeway_core::audit::{Change, Request};
-use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::command::Command;
 use causeway_host::spawn_blocking;
 use causeway_runtime::proposer::Proposer;
 use tokio::time::{sleep, timeout};
@@ -31,12 +31,12 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn order(directory: &Path, is_start: bool) -> io::Result<()> {
     use std::io::Write as _;
 
-    use causeway_core::time_text;
+    use causeway_core::format;
     use causeway_replication::clock;
 
     let user = ["SUDO_USER", "USER"].into_iter().find_map(|name| std::env::var(name).ok()).unwrap_or_default();
     let user: String = user.chars().filter(char::is_ascii_graphic).take(64).collect();
-    let line = format!("{} {} {user}\n", if is_start { START } else { "stop" }, time_text::time(clock::now()));
+    let line = format!("{} {} {user}\n", if is_start { START } else { "stop" }, format::time(clock::now()));
     let mut file = File::options().create(true).append(true).open(directory.join(FILE))?;
     if is_start && file.metadata()?.len() >= MAXIMUM_BYTES {
         return Err(io::ErrorKind::FileTooLarge.into());
@@ -81,7 +81,7 @@ pub(super) async fn watch(on: &Background, is_ordered: &AtomicBool) {
     }
 }
 
-/// True once the record is committed, or if the cluster has no audit trail yet.
+/// True once the record is committed.
 async fn audit(on: &Background, lines: &str) -> bool {
     let change = |line: &str| Change { field: "order".to_owned(), before: String::new(), after: line.to_owned() };
     let node = &on.config.node.name;
@@ -93,6 +93,5 @@ async fn audit(on: &Background, lines: &str) -> bool {
         changes: lines.lines().map(change).collect(),
     };
     let command = Command::Audited { request, command: Box::new(Command::Note) };
-    on.cluster.view().cluster_version < AUDITED_SINCE
-        || matches!(timeout(PROPOSAL_TIMEOUT, Proposer::propose(&on.cluster, command)).await, Ok(Ok(_)))
+    matches!(timeout(PROPOSAL_TIMEOUT, Proposer::propose(&on.cluster, command)).await, Ok(Ok(_)))
 }

@@ -1,7 +1,6 @@
 //! Reports as Markdown.
 
 use std::fmt::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::node::causeway;
 
@@ -61,45 +60,12 @@ pub fn grouped(number: impl TryInto<i64>) -> String {
     out
 }
 
-/// Today in UTC, such as `2026-11-22`.
-pub fn today() -> String {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
-    date(since.as_secs() / 86_400)
-}
-
-/// Date of a day counted from 1970-01-01.
-fn date(mut days: u64) -> String {
-    let mut year = 1970;
-    loop {
-        let length = if is_leap(year) { 366 } else { 365 };
-        if days < length {
-            break;
-        }
-        days -= length;
-        year += 1;
-    }
-    let mut month = 1;
-    for length in [31, if is_leap(year) { 29 } else { 28 }, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31] {
-        if days < length {
-            break;
-        }
-        days -= length;
-        month += 1;
-    }
-    format!("{year}-{month:02}-{:02}", days + 1)
-}
-
-fn is_leap(year: u64) -> bool {
-    year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn dates_and_numbers_are_formatted_for_people() {
-        assert_eq!([0, 59, 11_016, 20_779].map(date), ["1970-01-01", "1970-03-01", "2000-02-29", "2026-11-22"]);
+    fn numbers_are_formatted_for_people() {
         assert_eq!([0_i64, 999, 1_000, -1_234_567].map(grouped), ["0", "999", "1,000", "-1,234,567"]);
     }
 

@@ -111,7 +111,7 @@ fn a_group_without_offsets_at_the_primary_skips_only_if_it_has_run_there() {
 fn a_site_adds_up_a_late_start_and_a_group_that_no_link_selects() {
     let (pair, mut estate) = lagging(2);
     std::thread::sleep(std::time::Duration::from_secs(2));
-    let now = causeway_core::time_text::time(causeway_replication::clock::now());
+    let now = causeway_core::format::time(causeway_replication::clock::now());
     let now = now.replace(" UTC", "Z").replace(' ', "T");
     pair.run(&format!("{CREATE} --include {} --start {now}", topic(0)));
     pair.run(&format!("link create other --from source --to target --include {} --no-groups", topic(1)));

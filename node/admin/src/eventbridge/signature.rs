@@ -235,7 +235,7 @@ fn joined(headers: &HeaderMap, name: &str) -> String {
 
 /// Parses a time such as `2026-11-22T09:45:50Z`.
 fn time_of(text: &str) -> Result<Timestamp, Fault> {
-    causeway_core::time_text::parse_time(text).ok_or_else(|| {
+    causeway_core::clock::parse_time(text).ok_or_else(|| {
         Fault::of("InvalidTimeStamp.Format", "Specified time stamp or date value is not well formatted.".to_owned())
     })
 }

@@ -1,7 +1,7 @@
 //! Rules of CloudEvents that a bus does not enforce, because senders rely on that. Receivers may.
 
+use causeway_core::clock::parse_time;
 use causeway_targets::event::{is_json_type, string};
-use chrono::DateTime;
 
 use super::{Members, text_of};
 
@@ -34,9 +34,7 @@ fn fault(name: &str, value: &str) -> Option<&'static str> {
     Some(match (name, string(value).as_deref()) {
         _ if name.bytes().any(|byte| byte.is_ascii_uppercase()) => "its name has a capital",
         (_, None) if value.parse::<i32>().is_err() && value.parse::<bool>().is_err() => "it is no integer of 32 bits",
-        ("time", Some(text)) if DateTime::parse_from_rfc3339(text).is_err() || text.contains(' ') => {
-            "it is no time of RFC 3339"
-        }
+        ("time", Some(text)) if !is_rfc3339(text) => "it is no time of RFC 3339",
         ("source" | "dataschema", Some(text)) if !is_uri(text) || (name == "dataschema" && !text.contains(':')) => {
             "it is no URI"
         }
@@ -45,6 +43,12 @@ fn fault(name: &str, value: &str) -> Option<&'static str> {
         (_, Some(text)) if text.contains(is_forbidden) => "it has a control character, or is not valid Unicode",
         _ => return None,
     })
+}
+
+/// False also for the dialects that [`parse_time`] reads.
+fn is_rfc3339(text: &str) -> bool {
+    let has_zone = matches!(text.as_bytes(), [.., b'Z' | b'z'] | [.., b'+' | b'-', _, _, b':', _, _]);
+    has_zone && !text.contains([' ', ',']) && parse_time(text).is_some()
 }
 
 #[cfg(test)]
@@ -56,8 +60,14 @@ mod tests {
         let found = |text: &str| warnings(&crate::cloud_event::members(&format!("{{{text}}}")).unwrap());
         let valid = r#""source":"/a?b=%20","time":"2026-01-01t00:00:00.5+08:00","n":-7,"b":true,"data":[1.5]"#;
         assert_eq!(found(valid), [""; 0]);
+        assert_eq!(found(r#""time":"9999-12-31T23:59:60.1234567891Z""#), [""; 0]);
         for wrong in [
             r#""time":"yesterday""#,
+            r#""time":"2026-02-30T00:00:00Z""#,
+            r#""time":"2026-1-1T00:00:00Z""#,
+            r#""time":"2026-01-01 00:00:00Z""#,
+            r#""time":"2026-01-01T00:00:00,5Z""#,
+            r#""time":"2026-01-01T00:00:00+0800""#,
             r#""traceId":"1""#,
             r#""n":1.5"#,
             r#""n":2147483648"#,

@@ -22,9 +22,6 @@ use zeroize::Zeroizing;
 use super::{Checked, Checker, shown_topic};
 use crate::source::{charset, schedule, webhook};
 
-/// Version of the cluster from which sources have [`ReadOptions`].
-pub const OPTIONS_SINCE: u16 = 8;
-
 const METHODS: [&str; 9] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "TRACE", "CONNECT"];
 /// Maximum length of each list of a webhook.
 const MAXIMUM_LISTED: usize = 100;
@@ -81,9 +78,6 @@ impl Checker<'_> {
             }
             _ => ("", None),
         };
-        if options != ReadOptions::default() {
-            self.expect_since(kind, OPTIONS_SINCE);
-        }
         match options.charset.as_deref().map(charset) {
             Some(None) => self.refuse(&format!("{kind}.charset"), "write a name such as GBK, Big5 or UTF-16LE"),
             Some(_) if format == Some(BodyFormat::Binary) => {
@@ -183,11 +177,8 @@ impl Checker<'_> {
         } else if schedule::Schedule::new(&origin).is_some_and(|schedule| schedule.next(clock::now().0).is_none()) {
             self.refuse("schedule.cron", "no such time ever comes");
         }
-        match schedule::Zone::parse(&origin.time_zone) {
-            None => self
-                .refuse("schedule.time_zone", "write a zone or an offset from UTC, such as Asia/Shanghai or GMT+8:00"),
-            Some(schedule::Zone::Named(_)) => self.expect_since("schedule.time_zone", 7),
-            Some(schedule::Zone::Offset(_)) => {}
+        if schedule::zone(&origin.time_zone).is_none() {
+            self.refuse("schedule.time_zone", "write a zone or an offset from UTC, such as Asia/Shanghai or GMT+8:00");
         }
         if origin
             .data

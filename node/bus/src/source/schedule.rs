@@ -8,10 +8,10 @@ use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_replication::clock;
 use causeway_runtime::readers::run::{Ended, Run, WHOLE};
-use chrono::{DateTime, FixedOffset, TimeZone};
-use chrono_tz::{TZ_VARIANTS, Tz};
 use croner::Cron;
 use croner::parser::{CronParser, Seconds, Year};
+use jiff::Timestamp;
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 use super::{Attributes, Outlet};
 use crate::Account;
@@ -30,19 +30,7 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(10);
 
 pub(crate) struct Schedule {
     cron: Cron,
-    zone: Zone,
-}
-
-pub(crate) enum Zone {
-    Offset(FixedOffset),
-    Named(Tz),
-}
-
-impl Zone {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let named = || TZ_VARIANTS.iter().find(|zone| zone.name().eq_ignore_ascii_case(text.trim())).copied();
-        zone(text).map(Self::Offset).or_else(|| named().map(Self::Named))
-    }
+    zone: TimeZone,
 }
 
 pub(crate) fn cron(text: &str) -> Result<Cron, String> {
@@ -52,43 +40,44 @@ pub(crate) fn cron(text: &str) -> Result<Cron, String> {
         .map_err(|error| format!("{error}; write second, minute, hour, day, month and weekday, as 0 30 8 * * MON-FRI"))
 }
 
+/// Reads an offset, or a name in any letter case. The rules are those in the binary, so that all nodes agree.
+pub(crate) fn zone(text: &str) -> Option<TimeZone> {
+    // IANA's `Factory` stands for a zone that is not set.
+    let is_known = |zone: &TimeZone| !zone.is_unknown() && zone.iana_name() != Some("Factory");
+    offset(text).map(TimeZone::fixed).or_else(|| TimeZoneDatabase::bundled().get(text.trim()).ok().filter(is_known))
+}
+
 /// Reads `GMT+8:00`, `UTC+08`, `+05:30` and `UTC`.
-fn zone(text: &str) -> Option<FixedOffset> {
+fn offset(text: &str) -> Option<Offset> {
     let text = text.trim().to_ascii_uppercase();
     let offset = text.strip_prefix("GMT").or_else(|| text.strip_prefix("UTC")).unwrap_or(&text);
     let (sign, amount) = match offset.split_at_checked(1) {
-        None if !text.is_empty() => return FixedOffset::east_opt(0),
+        None if !text.is_empty() => return Some(Offset::UTC),
         Some(("+", amount)) => (1, amount),
         Some(("-", amount)) => (-1, amount),
         _ => return None,
     };
     let (hours, minutes) = amount.split_once(':').unwrap_or((amount, "0"));
     let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
-    FixedOffset::east_opt(sign * (i32::from(hours) * 3_600 + i32::from(minutes) * 60))
+    Offset::from_seconds(sign * (i32::from(hours) * 3_600 + i32::from(minutes) * 60))
+        .ok()
         .filter(|_| hours <= 14 && minutes < 60)
 }
 
 impl Schedule {
     pub(crate) fn new(origin: &ScheduleSource) -> Option<Self> {
-        Some(Self { cron: cron(&origin.cron).ok()?, zone: Zone::parse(&origin.time_zone)? })
+        Some(Self { cron: cron(&origin.cron).ok()?, zone: zone(&origin.time_zone)? })
     }
 
     /// The first time of the schedule at or after another one, in milliseconds.
     pub(crate) fn next(&self, from: i64) -> Option<i64> {
-        match &self.zone {
-            Zone::Offset(offset) => self.next_in(offset, from),
-            Zone::Named(zone) => self.next_in(zone, from),
-        }
-    }
-
-    /// In the hour that a clock repeats, the library also returns times of the first pass.
-    fn next_in(&self, zone: &impl TimeZone, from: i64) -> Option<i64> {
         let first = from.saturating_add(999).div_euclid(1_000);
+        // In the hour that a clock repeats, the library also returns times of the first pass.
         for second in first..first + 2 * 3_600 {
-            let found =
-                self.cron.find_next_occurrence(&DateTime::from_timestamp(second, 0)?.with_timezone(zone), true).ok()?;
-            if found.timestamp() >= first {
-                return Some(found.timestamp_millis());
+            let start = Timestamp::from_second(second).ok()?.to_zoned_datetime(self.zone.clone());
+            let found = self.cron.find_next_occurrence(&start, true).ok()?.timestamp();
+            if found.as_second() >= first {
+                return Some(found.as_millisecond());
             }
         }
         None
@@ -157,7 +146,7 @@ pub(super) async fn run(run: &Run, outlet: Outlet<'_>, name: &Name, origin: &Sch
 
 #[cfg(test)]
 mod tests {
-    use causeway_core::time_text::parse_time;
+    use causeway_core::clock::parse_time;
 
     use super::*;
 
@@ -189,15 +178,37 @@ mod tests {
 
     #[test]
     fn a_named_zone_follows_its_summer_time_and_a_daily_time_comes_once() {
-        let times = |zone: &str, from: &str| {
-            let schedule = Schedule { cron: cron("0 30 2 * * *").unwrap(), zone: Zone::parse(zone).unwrap() };
-            let first = schedule.next(DateTime::parse_from_rfc3339(from).unwrap().timestamp_millis()).unwrap();
+        let times = |name: &str, from: &str| {
+            let schedule = Schedule { cron: cron("0 30 2 * * *").unwrap(), zone: zone(name).unwrap() };
+            let first = schedule.next(parse_time(from).unwrap().0).unwrap();
             [first, schedule.next(first + 1).unwrap()]
-                .map(|at| DateTime::from_timestamp_millis(at).unwrap().naive_utc().to_string())
+                .map(|at| Timestamp::from_millisecond(at).unwrap().strftime("%F %T").to_string())
         };
         assert_eq!(times("asia/shanghai", "2026-01-01T00:00:00Z"), ["2026-01-01 18:30:00", "2026-01-02 18:30:00"]);
         assert_eq!(times("Europe/Berlin", "2026-03-29T00:00:00Z"), ["2026-03-29 01:00:00", "2026-03-30 00:30:00"]);
         assert_eq!(times("Europe/Berlin", "2026-10-25T00:00:00Z"), ["2026-10-25 00:30:00", "2026-10-26 01:30:00"]);
         assert_eq!(times("Europe/Berlin", "2026-10-25T01:10:00Z")[0], "2026-10-26 01:30:00");
+    }
+
+    #[test]
+    fn a_frequent_time_comes_in_both_passes_of_a_repeated_hour() {
+        let schedule = Schedule { cron: cron("0 */30 * * * *").unwrap(), zone: zone("Europe/Berlin").unwrap() };
+        for night in ["2026-03-29T00:00:00Z", "2026-10-25T00:00:00Z"] {
+            let start = parse_time(night).unwrap().0;
+            let times = std::iter::successors(schedule.next(start), |time| schedule.next(time + 1));
+            let minutes: Vec<_> = times.take(6).map(|time| (time - start) / 60_000).collect();
+            assert_eq!(minutes, [0, 30, 60, 90, 120, 150], "{night}");
+        }
+    }
+
+    #[test]
+    fn old_names_of_zones_are_known_and_time_ends() {
+        for (name, hour) in [(" prc ", 16), ("US/PACIFIC", 8), ("Etc/GMT+5", 5), ("EST5EDT", 5), ("Zulu", 0)] {
+            let expected = format!("2026-01-01T{hour:02}:00:00.000Z");
+            assert_eq!(next("0 0 0 * * *", name, "2026-01-01T00:00:00Z"), Some(expected), "{name}");
+        }
+        assert!(["", "Etc/Unknown", "factory", "../UTC"].into_iter().all(|name| zone(name).is_none()));
+        let schedule = Schedule { cron: cron("* * * * * *").unwrap(), zone: TimeZone::UTC };
+        assert_eq!([i64::MIN, i64::MAX].map(|from| schedule.next(from)), [None, None]);
     }
 }

@@ -17,8 +17,8 @@ mod signs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use causeway_core::format::time;
 use causeway_core::ids::Timestamp;
-use causeway_core::time_text::time;
 use causeway_replication::topic_name::RETRY_PREFIX;
 use causeway_rocketmq::Client;
 use futures::StreamExt as _;

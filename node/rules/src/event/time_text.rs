@@ -1,17 +1,14 @@
 //! Formats times as in CloudEvents (RFC 3339, UTC, milliseconds).
 
-use time::OffsetDateTime;
+use causeway_core::clock;
+use causeway_core::ids::Timestamp;
+use jiff::fmt::temporal::DateTimePrinter;
 
 /// Formats milliseconds since 1970 as `2021-04-08T06:01:20.766Z`; `None` outside the years 0 to 9999.
 #[must_use]
 pub fn rfc3339(milliseconds: i64) -> Option<String> {
-    let nanoseconds = i128::from(milliseconds).checked_mul(1_000_000)?;
-    let time = OffsetDateTime::from_unix_timestamp_nanos(nanoseconds).ok()?;
-    let (year, month, day) = (time.year(), u8::from(time.month()), time.day());
-    let (hour, minute, second, millisecond) = (time.hour(), time.minute(), time.second(), time.millisecond());
-    (0..=9999)
-        .contains(&year)
-        .then(|| format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z"))
+    const PRINTER: DateTimePrinter = DateTimePrinter::new().precision(Some(3));
+    Some(PRINTER.datetime_to_string(&clock::utc(Timestamp(milliseconds))?) + "Z")
 }
 
 #[cfg(test)]

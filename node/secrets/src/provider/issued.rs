@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use causeway_core::clock::parse_time;
 use causeway_core::file_text::{stray_characters, without_line_end};
 use causeway_core::ids::Timestamp;
-use causeway_core::time_text::parse_time;
 use serde::{Deserialize, Deserializer};
 use zeroize::Zeroizing;
 

@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 
 use causeway_api::migration::{Assessment, MigrationAccount, ObstacleSeverity, Remainder};
-use causeway_core::format::{UNKNOWN, approximate, bytes, counted, grouped, or_unknown, seconds_or_unknown};
-use causeway_core::time_text::time;
+use causeway_core::format::{UNKNOWN, approximate, bytes, counted, grouped, or_unknown, seconds_or_unknown, time};
 
 use crate::cli::language::{own, own_around};
 use crate::cli::screen::Screen;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, NaiveTime, TimeDelta};
+use causeway_core::clock::EPOCH;
+use jiff::SignedDuration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Value;
+use super::value::{fraction, timestamp};
 use crate::Event;
 use crate::event::{ROCKETMQ_TYPE, plain};
 use crate::settings::ChangeFormat;
@@ -216,12 +218,8 @@ fn typed(value: Value, schema: &Schema) -> Option<Value> {
         (Value::Number(days), "Date") => date(days)?,
         (Value::Number(number), _) if name.ends_with("Timestamp") && number == INFINITY => "infinity".to_owned(),
         (Value::Number(number), _) if name.ends_with("Timestamp") && number == MINUS_INFINITY => "-infinity".to_owned(),
-        (Value::Number(number), _) if name.ends_with("Timestamp") => {
-            DateTime::UNIX_EPOCH.checked_add_signed(span(number, name)?)?.naive_utc().to_string()
-        }
-        (Value::Number(number), _) if name.ends_with("Time") || name.ends_with("Duration") => {
-            time(span(number, name)?)?
-        }
+        (Value::Number(number), _) if name.ends_with("Timestamp") => timestamp(span(number, name)?)?,
+        (Value::Number(number), _) if name.ends_with("Time") || name.ends_with("Duration") => time(span(number, name)?),
         (Value::Text(digits), "Decimal") => decimal(digits, schema.parameters.get("scale")?.parse().ok()?)?,
         (Value::Json(json), "VariableScaleDecimal") => {
             let members: Members<'_> = parse(json.as_bytes()).ok()?;
@@ -248,24 +246,25 @@ pub(super) fn bytes(base64: &str) -> Option<Value> {
 
 /// From days since 1970.
 pub(super) fn date(days: &str) -> Option<String> {
-    Some(DateTime::UNIX_EPOCH.checked_add_signed(TimeDelta::try_days(days.parse().ok()?)?)?.date_naive().to_string())
+    let span = SignedDuration::from_hours(24).checked_mul(days.parse().ok()?)?;
+    Some(EPOCH.checked_add(span).ok()?.strftime("%F").to_string())
 }
 
 /// A number in the unit that the name of its type begins with.
-fn span(number: &str, name: &str) -> Option<TimeDelta> {
+fn span(number: &str, name: &str) -> Option<SignedDuration> {
     let number = number.parse().ok()?;
-    match name {
-        _ if name.starts_with("Nano") => Some(TimeDelta::nanoseconds(number)),
-        _ if name.starts_with("Micro") => Some(TimeDelta::microseconds(number)),
-        _ => TimeDelta::try_milliseconds(number),
-    }
+    Some(match name {
+        _ if name.starts_with("Nano") => SignedDuration::from_nanos(number),
+        _ if name.starts_with("Micro") => SignedDuration::from_micros(number),
+        _ => SignedDuration::from_millis(number),
+    })
 }
 
 /// A time of MySQL can be negative, and longer than a day.
-fn time(span: TimeDelta) -> Option<String> {
-    let (sign, hours) = (if span < TimeDelta::zero() { "-" } else { "" }, span.abs().num_hours());
-    let rest = NaiveTime::MIN + (span.abs() - TimeDelta::try_hours(hours)?);
-    Some(format!("{sign}{hours:02}{}", rest.to_string().get(2..)?))
+fn time(span: SignedDuration) -> String {
+    let (sign, span) = (if span.is_negative() { "-" } else { "" }, span.unsigned_abs());
+    let (seconds, fraction) = (span.as_secs(), fraction(span.subsec_nanos()));
+    format!("{sign}{:02}:{:02}:{:02}{fraction}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
 /// From an integer of any length in two's complement, and the number of its digits after the point.
@@ -318,6 +317,14 @@ mod tests {
             ("io.debezium.time.MicroTimestamp", json!(-1), "1969-12-31 23:59:59.999999"),
             ("io.debezium.time.MicroTime", json!(-90_061_000_001_i64), "-25:01:01.000001"),
             ("io.debezium.time.MicroTimestamp", json!(9_223_372_036_825_200_000_i64), "infinity"),
+            ("io.debezium.time.MicroTimestamp", json!(-9_223_372_036_832_400_000_i64), "-infinity"),
+            ("io.debezium.time.MicroTimestamp", json!(253_402_300_799_999_999_i64), "9999-12-31 23:59:59.999999"),
+            ("io.debezium.time.NanoTimestamp", json!(i64::MIN), "1677-09-21 00:12:43.145224192"),
+            ("io.debezium.time.Date", json!(2_932_896), "9999-12-31"),
+            ("io.debezium.time.Date", json!(-719_528), "0000-01-01"),
+            ("io.debezium.time.Date", json!(-719_529), "-0001-12-31"),
+            ("io.debezium.time.Time", json!(-500), "-00:00:00.500"),
+            ("io.debezium.time.Time", json!(3_020_399_000_i64), "838:59:59"),
             ("io.debezium.time.MicroDuration", json!(3_600_000_000_i64), "01:00:00"),
             ("org.apache.kafka.connect.data.Decimal", json!("+w=="), "-0.05"),
             ("org.apache.kafka.connect.data.Decimal", json!("AQAAAAAAAAAA"), "184467440737095516.16"),
@@ -331,6 +338,15 @@ mod tests {
             let found = record(&json!({ "schema": schema, "payload": payload }), ChangeFormat::Debezium);
             let changes = vec![Change { before: None, after: Some([("c".to_owned(), literal(expected))].into()) }];
             assert_eq!(found, Ok(Record::Rows { table: "t".to_owned(), changes }), "{name}");
+        }
+    }
+
+    #[test]
+    fn dates_out_of_range_are_refused() {
+        for (name, first) in [("Date", 2_932_897), ("Timestamp", 253_402_300_800_000)] {
+            let numbers = [first, i64::MAX, i64::MIN];
+            let schema = Schema { name: name.to_owned(), ..Schema::default() };
+            assert_eq!(numbers.map(|number| typed(Value::Number(number.to_string()), &schema)), [None, None, None]);
         }
     }
 

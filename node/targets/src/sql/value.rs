@@ -1,9 +1,10 @@
 //! A value of an event with its JSON type, which decides how it is written to a column.
 
 use bytes::Bytes;
+use causeway_core::clock::{EPOCH, WrittenTime};
 use causeway_rules::json::Json;
 use causeway_rules::path::Path;
-use chrono::{DateTime, FixedOffset};
+use jiff::SignedDuration;
 
 use crate::Event;
 use crate::event::plain;
@@ -27,6 +28,22 @@ pub(crate) enum Value {
 /// True for JSON without escapes, and without white space outside of its strings.
 fn is_compact(json: &str) -> bool {
     !json.contains('\\') && json.split('"').step_by(2).all(|part| !part.bytes().any(|byte| byte.is_ascii_whitespace()))
+}
+
+/// Formats a time since 1970 in UTC. None outside the years -9999 to 9999.
+pub(super) fn timestamp(since_epoch: SignedDuration) -> Option<String> {
+    let time = EPOCH.checked_add(since_epoch).ok()?;
+    Some(format!("{}{}", time.strftime("%F %T"), fraction(time.subsec_nanosecond().unsigned_abs())))
+}
+
+/// The fraction of a second with its point, in 0, 3, 6 or 9 digits.
+pub(super) fn fraction(nanoseconds: u32) -> String {
+    match nanoseconds {
+        0 => String::new(),
+        _ if nanoseconds.is_multiple_of(1_000_000) => format!(".{:03}", nanoseconds / 1_000_000),
+        _ if nanoseconds.is_multiple_of(1_000) => format!(".{:06}", nanoseconds / 1_000),
+        _ => format!(".{nanoseconds:09}"),
+    }
 }
 
 impl Value {
@@ -69,10 +86,14 @@ impl Value {
     }
 
     /// A time with its offset from UTC: of RFC 3339, or with `+0800` as Java writes it, or with PostgreSQL's `+08`.
-    pub(crate) fn time(&self) -> Option<DateTime<FixedOffset>> {
-        let text = str::from_utf8(self.bytes()).ok()?;
-        let parse = |format| DateTime::parse_from_str(text, format).ok();
-        DateTime::parse_from_rfc3339(text).ok().or_else(|| ["%FT%T%.f%#z", "%F %T%.f%#z"].into_iter().find_map(parse))
+    pub(crate) fn time(&self) -> Option<WrittenTime> {
+        WrittenTime::parse(str::from_utf8(self.bytes()).ok()?)
+    }
+
+    /// Such a time in UTC. After the year 9999, text that servers refuse: given the original, they may drop its offset.
+    pub(crate) fn utc(&self) -> Option<String> {
+        let refused = || format!("out of range: {}", String::from_utf8_lossy(self.bytes()));
+        Some(timestamp(self.time()?.since_epoch).unwrap_or_else(refused))
     }
 
     /// A number without an exponent, and without zeros at the end of its fraction: `7` for `7.0`.
@@ -105,6 +126,27 @@ mod tests {
     fn json_loses_only_its_white_space() {
         for json in [r#"{"a b":[1.10,"c d"]}"#, r#"{"a b": [1.10,"c d"]}"#, r#"{"a\u0020b":[1.10,"c d"]}"#] {
             assert_eq!(Value::of(json), Some(Value::Json(r#"{"a b":[1.10,"c d"]}"#.to_owned())));
+        }
+    }
+
+    #[test]
+    fn times_with_an_offset_are_converted_and_other_text_is_not() {
+        let utc = |text: &str| Value::Text(text.to_owned()).utc();
+        for (text, expected) in [
+            ("2026-01-02T03:04:05.678+08:00", "2026-01-01 19:04:05.678"),
+            ("2026-01-02T03:04:05.5+0800", "2026-01-01 19:04:05.500"),
+            ("2026-01-02 03:04:05.00001+08", "2026-01-01 19:04:05.000010"),
+            ("2026-1-2 3:04:05 -0330", "2026-01-02 06:34:05"),
+            ("1969-12-31t23:59:59.1234567891z", "1969-12-31 23:59:59.123456789"),
+            ("2016-12-31T23:59:60Z", "2017-01-01 00:00:00"),
+            ("0000-01-01T00:00:00Z", "0000-01-01 00:00:00"),
+            ("9999-12-31T23:59:59.999999Z", "9999-12-31 23:59:59.999999"),
+            ("9999-12-31T23:59:59-08:00", "out of range: 9999-12-31T23:59:59-08:00"),
+        ] {
+            assert_eq!(utc(text).as_deref(), Some(expected), "{text}");
+        }
+        for text in ["infinity", "2026-01-02", "2026-01-02 03:04:05", "0000-00-00 00:00:00Z", "20260102T03Z", "a b c"] {
+            assert_eq!(utc(text), None, "{text}");
         }
     }
 

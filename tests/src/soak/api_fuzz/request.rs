@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,7 +9,6 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha1::Sha1;
 
 use crate::random::Random;
-use crate::scenario::markdown::today;
 
 #[derive(Debug)]
 pub(super) struct Credentials {
@@ -179,8 +177,8 @@ impl Request {
 
 /// A signed query for a form, with the "RPC" scheme of Alibaba Cloud.
 fn signed_query(action: &str, form: &[(String, String)], user: &Credentials, random: &mut Random) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970").as_secs();
-    let time = format!("{}T{:02}:{:02}:{:02}Z", today(), now / 3_600 % 24, now / 60 % 60, now % 60);
+    let now = jiff::Timestamp::now();
+    let (time, now) = (format!("{now:.0}"), now.as_second());
     let nonce = format!("{:x}-{:x}-{now}", random.below(u64::MAX), random.below(u64::MAX));
     let own = [
         ("AccessKeyId", user.id.as_str()),

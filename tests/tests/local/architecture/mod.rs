@@ -27,6 +27,8 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("rocketmq_namesrv", &["node/sandbox/region/"]),
     ("actix_web", &["node/admin/"]),
     ("tonic", &["node/rocketmq-grpc/"]),
+    // Others read and write times with `clock` and `format` of the core.
+    ("jiff::", &["cluster/core/", "node/bus/", "node/rocketmq-grpc/", "node/rules/", "node/targets/", "tests/"]),
     ("prost", &["cluster/protobuf/", "cluster/raft-proto/", "node/otlp/", "node/rocketmq-grpc/"]),
     // The sandbox is built without the commands.
     ("causeway::cli", &["node/src/", "node/tests/", "tests/"]),
