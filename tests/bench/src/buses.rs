@@ -13,8 +13,8 @@ use causeway_tests::scenario::markdown::{Table, grouped};
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use causeway_tests::servers::{Kafka, PASSWORD, Postgresql, USER};
 use causeway_tests::web::{Response, Web};
-use clap::Args;
-use serde_json::{Value, json};
+use clap::{Args, ValueEnum};
+use serde_json::json;
 
 use super::arena::{Arena, Cost};
 use super::latency::Latency;
@@ -41,9 +41,33 @@ pub(super) struct Options {
     /// Bytes of an event as it is put
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u64).range(160..=65_536))]
     bytes: u64,
-    /// Measure only the time to a webhook, in turn with this binary, such as that of an earlier release
+    /// Measure deliveries and the time to a webhook in turn with this binary, such as that of an earlier release
     #[arg(long, value_name = "FILE")]
     other: Option<PathBuf>,
+    /// Compare only the deliveries to these targets
+    #[arg(long, value_delimiter = ',', requires = "other")]
+    only: Vec<Out>,
+}
+
+/// A type of target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Out {
+    Rocketmq,
+    Kafka,
+    Postgresql,
+    Http,
+}
+
+impl Out {
+    /// Its type, which is also its id, and the name of its row.
+    fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Rocketmq => ("rocketmq", "out to RocketMQ"),
+            Self::Kafka => ("kafka", "out to Kafka"),
+            Self::Postgresql => ("postgresql", "out to PostgreSQL"),
+            Self::Http => ("http", "out to HTTP, one request for each"),
+        }
+    }
 }
 
 /// The broker and the systems that targets deliver to.
@@ -69,15 +93,8 @@ pub(super) fn run(options: &Options) -> String {
         bytes: usize::try_from(bytes).unwrap(),
     };
     if options.other.is_some() {
-        let mut table = Table::new(&["build", "round", "median, µs", "99th percentile, µs", "after the first second"]);
-        for (round, (name, binary)) in
-            (0..=rounds).flat_map(|round| [("other", &options.other), ("this", &None)].map(|build| (round, build)))
-        {
-            let Delays { all, warm } = stage.latency(&format!("{name}-{round}"), binary.clone());
-            let [p50, p99, warm] = [all.p50, all.p99, warm.p99].map(|figure| figure.to_string());
-            table.row(&[name.to_owned(), round.to_string(), p50, p99, warm]);
-        }
-        return table.text().to_owned();
+        let latency = options.only.is_empty().then(|| stage.compare_latency(options) + "\n");
+        return latency.unwrap_or_default() + &stage.compare_deliveries(options);
     }
     // The first round warms the servers up.
     // Latency comes first: the servers go on writing to the disk for a while after a flood.
@@ -116,8 +133,59 @@ pub(super) fn run(options: &Options) -> String {
 }
 
 impl Stage {
-    fn node(&self, bus: &str, web: &Web, binary: Option<PathBuf>) -> Node {
-        let node = self.arena.node(bus, &NodeSettings { binary, ..NodeSettings::default() });
+    /// Measures both builds in turn. Each round begins with the build that ended the last one.
+    fn compare_deliveries(&self, Options { events, rounds, other, only, .. }: &Options) -> String {
+        let targets = if only.is_empty() { Out::value_variants() } else { only.as_slice() };
+        let (mut builds, mut results) = ([(0, other.clone()), (1, None)], [Vec::new(), Vec::new()]);
+        for round in 0..=*rounds {
+            for (build, binary) in &builds {
+                let bus = format!("{}-out-{round}", ["other", "this"][*build]);
+                eprintln!("{bus}");
+                // The end of a run is seen at a checkpoint.
+                let settings = NodeSettings { binary: binary.clone(), ..NodeSettings::default() };
+                let mut node = self.node(&bus, &self.web, &settings.key("schedule.checkpoint_interval_ms", 100));
+                results[*build].push(self.deliver(&mut node, &bus, *events, targets));
+                if targets.contains(&Out::Postgresql) {
+                    let rows = self.database.query("SELECT count(*) / count(DISTINCT xmin::text) FROM events");
+                    eprintln!("{} rows in a transaction", rows[0]);
+                    self.database.query("TRUNCATE events");
+                }
+            }
+            builds.reverse();
+        }
+        let mut table = Table::new(&["", "other", "this", "this against other"]);
+        // The first round warms the servers up.
+        let pairs = || results[0].iter().zip(&results[1]).skip(1);
+        for (row, target) in targets.iter().enumerate() {
+            let mut add = |unit: &str, of: fn(&Cost) -> f64| {
+                let figures = || pairs().map(|(other, this)| (of(&other[row].1), of(&this[row].1)));
+                table.row(&[
+                    format!("{}, {unit}", target.names().1),
+                    rounded(median(figures().map(|(other, _)| other))),
+                    rounded(median(figures().map(|(_, this)| this))),
+                    format!("{:.2}", median(figures().map(|(other, this)| this / other))),
+                ]);
+            };
+            add("events/s", |cost| cost.rate);
+            add("CPU-seconds per million", |cost| cost.cpu_per_million);
+        }
+        table.text().to_owned()
+    }
+
+    fn compare_latency(&self, Options { rounds, other, .. }: &Options) -> String {
+        let mut table = Table::new(&["build", "round", "median, µs", "99th percentile, µs", "after the first second"]);
+        for round in 0..=*rounds {
+            for (name, binary) in [("other", other.clone()), ("this", None)] {
+                let Delays { all, warm } = self.latency(&format!("{name}-{round}"), binary);
+                let [p50, p99, warm] = [all.p50, all.p99, warm.p99].map(|figure| figure.to_string());
+                table.row(&[name.to_owned(), round.to_string(), p50, p99, warm]);
+            }
+        }
+        table.text().to_owned()
+    }
+
+    fn node(&self, bus: &str, web: &Web, settings: &NodeSettings) -> Node {
+        let node = self.arena.node(bus, settings);
         succeeded(&node.command(&[
             "target",
             "allow",
@@ -144,37 +212,13 @@ impl Stage {
     }
 
     fn round(&self, bus: &str, events: u64) -> Vec<(String, Cost)> {
-        let mut node = self.node(bus, &self.web, None);
+        let mut node = self.node(bus, &self.web, &NodeSettings::default());
         let mut costs = Vec::new();
         for (batch, events) in [(1_000, events * 2), (100, events), (16, events / 2), (1, events / 10)] {
             let name = format!("in, {} in a request", grouped(batch));
             costs.push(measure(&mut node, &name, events, |node| self.put(node, bus, events, batch)));
         }
-        // Targets take one event a second until their turn has come.
-        let target = |kind: &str, concurrency: u32, parameters: Value| json!({ "id": kind, "type": kind, "concurrency": concurrency, "events_per_second": 1, "parameters": parameters });
-        let login = json!({
-            "address": self.database.0.address(), "database": "shop", "username": USER, "password": PASSWORD,
-            "statement": { "template": "INSERT INTO events VALUES (${$.id}, ${$})" },
-        });
-        let targets = [
-            target("postgresql", 4, login),
-            target("rocketmq", 4, json!({ "instance": "target", "topic": format!("{bus}-out") })),
-            target("kafka", 4, json!({ "bootstrap_servers": self.kafka.0.address(), "topic": "out" })),
-            target("http", 16, json!({ "url": self.web.url("/") })),
-        ];
-        node.post("/v1/rules", &json!({ "bus": bus, "name": "all", "targets": targets }));
-        self.put(&node, bus, events, 1_000);
-        for (id, name) in [
-            ("rocketmq", "RocketMQ"),
-            ("kafka", "Kafka"),
-            ("postgresql", "PostgreSQL"),
-            ("http", "HTTP, one request for each"),
-        ] {
-            costs.push(measure(&mut node, &format!("out to {name}"), events, |node| {
-                succeeded(&node.command(&["target", "update", &format!("{bus}/all/{id}"), "--events-per-second", "0"]));
-                wait_status(node, id, "all events", |status| status["counts"]["delivered"].as_u64() >= Some(events));
-            }));
-        }
+        costs.extend(self.deliver(&mut node, bus, events, Out::value_variants()));
         let event = self.database.query("SELECT event FROM events LIMIT 1").remove(0);
         let seconds = self.kafka.run("flood", &["out", &events.to_string(), &event])[0].parse().unwrap();
         costs.push(("Kafka's Java producer, from memory".to_owned(), Cost::new(events, 0.0, seconds, 0.0)));
@@ -186,6 +230,34 @@ impl Stage {
         ));
         self.database.query("TRUNCATE events");
         costs
+    }
+
+    /// Fills the bus, and lets one target after the other deliver its events.
+    fn deliver(&self, node: &mut Node, bus: &str, events: u64, targets: &[Out]) -> Vec<(String, Cost)> {
+        let settings = |target: &Out| {
+            let parameters = match target {
+                Out::Rocketmq => json!({ "instance": "target", "topic": format!("{bus}-out") }),
+                Out::Kafka => json!({ "bootstrap_servers": self.kafka.0.address(), "topic": "out" }),
+                Out::Postgresql => json!({
+                    "address": self.database.0.address(), "database": "shop", "username": USER, "password": PASSWORD,
+                    "statement": { "template": "INSERT INTO events VALUES (${$.id}, ${$})" },
+                }),
+                Out::Http => json!({ "url": self.web.url("/") }),
+            };
+            let (id, concurrency) = (target.names().0, if *target == Out::Http { 16 } else { 4 });
+            // Targets take one event a second until their turn has come.
+            json!({ "id": id, "type": id, "concurrency": concurrency, "events_per_second": 1, "parameters": parameters })
+        };
+        let settings: Vec<_> = targets.iter().map(settings).collect();
+        node.post("/v1/rules", &json!({ "bus": bus, "name": "all", "targets": settings }));
+        self.put(node, bus, events, 1_000);
+        let cost = |(id, name): (&str, &str)| {
+            measure(node, name, events, |node| {
+                succeeded(&node.command(&["target", "update", &format!("{bus}/all/{id}"), "--events-per-second", "0"]));
+                wait_status(node, id, "all events", |status| status["counts"]["delivered"].as_u64() >= Some(events));
+            })
+        };
+        targets.iter().map(|target| target.names()).map(cost).collect()
     }
 
     fn put(&self, node: &Node, bus: &str, events: u64, batch: u64) {
@@ -221,7 +293,7 @@ impl Stage {
             kept.lock().unwrap().push((request.header("x-causeway-event-id").parse().unwrap(), request.at));
             Response::new(200, "")
         });
-        let node = self.node(bus, &web, binary);
+        let node = self.node(bus, &web, &NodeSettings { binary, ..NodeSettings::default() });
         let target = json!({ "id": "http", "type": "http", "parameters": { "url": web.url("/") } });
         node.post("/v1/rules", &json!({ "bus": bus, "name": "all", "targets": [target] }));
         wait_status(&node, "http", "running", |status| status["state"] == "running");
