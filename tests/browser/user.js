@@ -155,7 +155,10 @@ class User {
   async check(picture) {
     await this.page.locator("main h1").waitFor();
     if (!(await this.page.evaluate(() => "axe" in window))) await this.page.evaluate(axe.source);
-    const { violations } = await this.page.evaluate(() => window.axe.run({ preload: false }));
+    // To describe every element that passes, and to send that from the page, takes longer than the check.
+    const violations = await this.page.evaluate(
+      async () => (await window.axe.run({ preload: false, resultTypes: ["violations"] })).violations,
+    );
     assert.deepEqual(
       violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html + node.failureSummary).join("\n")}`),
       [],

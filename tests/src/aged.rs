@@ -2,7 +2,6 @@
 
 use std::fmt::Debug;
 use std::ops::Range;
-use std::thread::sleep;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use causeway_rocketmq::wire::code::request;
@@ -11,6 +10,7 @@ use serde_json::{Value, json};
 use crate::estate::call;
 use crate::link::STATUS_TIMEOUT;
 use crate::measure::raw;
+use crate::poll::back_off;
 
 /// The first queue of a topic.
 pub struct Numbers {
@@ -124,7 +124,7 @@ pub fn becomes<T: PartialEq + Debug>(wanted: &T, read: impl Fn() -> T) {
     let began = Instant::now();
     while read() != *wanted {
         assert!(began.elapsed() < STATUS_TIMEOUT, "found {:?}, not {wanted:?}", read());
-        sleep(Duration::from_millis(200));
+        back_off(began, Duration::from_millis(200));
     }
 }
 

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Output};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::poll::back_off;
 use crate::scenario::node::{Node, NodeSettings};
 use crate::scenario::view::{Member, Partition, Queue, decoded};
 
@@ -279,17 +279,17 @@ impl Members {
 
     /// Waits until something is as wanted. After a timeout the message contains the state of all nodes.
     pub fn wait<T>(&self, what: &str, wanted: impl Fn(&Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + CLUSTER_TIMEOUT;
+        let began = Instant::now();
         loop {
             if let Some(found) = wanted(self) {
                 return found;
             }
-            if Instant::now() > deadline {
+            if began.elapsed() > CLUSTER_TIMEOUT {
                 let seen: Vec<_> =
                     self.running().into_iter().map(|place| (name(place), self.members_from(place))).collect();
                 panic!("waited {CLUSTER_TIMEOUT:?} for {what}: {seen:#?}");
             }
-            sleep(POLL_INTERVAL);
+            back_off(began, POLL_INTERVAL);
         }
     }
 }

@@ -12,7 +12,7 @@ pub mod view;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::thread::{panicking, sleep};
+use std::thread::panicking;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -20,6 +20,7 @@ use tempfile::TempDir;
 use crate::brokers::{Cluster, ClusterSettings};
 use crate::checker::{self, Rules};
 use crate::java;
+use crate::poll::back_off;
 use node::{NewStream, Node, NodeSettings};
 use provenance::Findings;
 use view::Queue;
@@ -153,14 +154,9 @@ pub fn copy_rules() -> Rules {
 
 /// End offset of each queue.
 pub fn ends(topic: Topic<'_>) -> BTreeMap<Queue, i64> {
-    let mut ends = BTreeMap::new();
-    for (place, broker) in topic.cluster.brokers.iter().enumerate() {
-        for queue in 0..topic.queues {
-            let end = topic.cluster.admin().maximum_offset(place, topic.name, queue);
-            ends.insert(Queue { broker: broker.name().to_owned(), queue }, end);
-        }
-    }
-    ends
+    let ends = topic.cluster.end_reader(topic.name, topic.queues).read();
+    let ends = ends.unwrap_or_else(|error| panic!("cannot read the ends of {}: {error}", topic.name));
+    ends.into_iter().map(|((broker, queue), end)| (Queue { broker, queue }, end)).collect()
 }
 
 /// Number of messages that a topic has received.
@@ -171,7 +167,8 @@ pub fn total(topic: Topic<'_>) -> i64 {
 /// Waits until all messages of the source are durable at the target. Panics when a partition waits for a decision, or
 /// when there is no progress for long.
 pub fn wait_caught_up(node: &Node, stream: &str, source: Topic<'_>, target: Topic<'_>) {
-    let mut deadline = Instant::now() + PROGRESS_TIMEOUT;
+    let began = Instant::now();
+    let mut deadline = began + PROGRESS_TIMEOUT;
     let mut best = -1;
     loop {
         let wanted = ends(source);
@@ -197,7 +194,7 @@ pub fn wait_caught_up(node: &Node, stream: &str, source: Topic<'_>, target: Topi
             "no progress of {stream} for {PROGRESS_TIMEOUT:?}: {copied} of {} copied, behind {behind:?}, {partitions:#?}",
             wanted.values().sum::<i64>()
         );
-        sleep(Duration::from_millis(50));
+        back_off(began, Duration::from_millis(50));
     }
 }
 

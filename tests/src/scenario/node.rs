@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
-use std::thread::{panicking, sleep};
+use std::thread::panicking;
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::build;
 use super::view::{Partition, Stream, decoded};
 use crate::brokers::Access;
+use crate::poll::back_off;
 use crate::ports::Ports;
 use crate::process::{Process, tail};
 use crate::product::{self, Answer, Product};
@@ -201,7 +202,7 @@ impl Node {
                 return found;
             }
             assert!(began.elapsed() < timeout, "waited for {what}: {found:#}");
-            sleep(Duration::from_millis(100));
+            back_off(began, Duration::from_millis(100));
         }
     }
 
@@ -291,17 +292,17 @@ impl Node {
 
     /// Waits until a stream is as wanted.
     pub fn wait_stream(&self, name: &str, what: &str, wanted: impl Fn(&Stream) -> bool) -> Stream {
-        let deadline = Instant::now() + STATE_TIMEOUT;
+        let began = Instant::now();
         loop {
             let found = self.stream(name);
             if wanted(&found) {
                 return found;
             }
             assert!(
-                Instant::now() < deadline,
+                began.elapsed() < STATE_TIMEOUT,
                 "waited {STATE_TIMEOUT:?} for stream {name} to be {what}; it is {found:?}"
             );
-            sleep(Duration::from_millis(50));
+            back_off(began, Duration::from_millis(50));
         }
     }
 

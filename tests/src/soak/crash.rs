@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::brokers::{Acl, ClusterSettings, Version};
 use crate::java::{self, Numbered};
+use crate::poll::back_off;
 use crate::process::Process;
 use crate::random::Random;
 use crate::scenario::node::NodeSettings;
@@ -294,15 +295,15 @@ impl<'a> Course<'a> {
 
     /// Waits until every partition has started, so that new messages are copied as they arrive.
     fn wait_copying(&self) {
-        let deadline = Instant::now() + PROGRESS_TIMEOUT;
+        let began = Instant::now();
         loop {
             let partitions = self.scenario.node.partitions(NAME);
             let copies = |partition: &Partition| matches!(partition.state.as_str(), "running" | "catching_up");
             if !partitions.is_empty() && partitions.iter().all(copies) {
                 return;
             }
-            assert!(Instant::now() < deadline, "not copying after {PROGRESS_TIMEOUT:?}: {partitions:#?}");
-            std::thread::sleep(Duration::from_millis(20));
+            assert!(began.elapsed() < PROGRESS_TIMEOUT, "not copying after {PROGRESS_TIMEOUT:?}: {partitions:#?}");
+            back_off(began, Duration::from_millis(20));
         }
     }
 
@@ -310,8 +311,10 @@ impl<'a> Course<'a> {
     fn wait_copied(&self, growth: i64) {
         let deadline = Instant::now() + PROGRESS_TIMEOUT;
         let goal = (self.copied + growth).min(i64::try_from(self.produced).unwrap());
+        let target = self.scenario.target_topic();
+        let mut reader = target.cluster.end_reader(target.name, target.queues);
         loop {
-            let copied = total(self.scenario.target_topic());
+            let copied: i64 = reader.read().expect("the target answers").values().sum();
             if copied >= goal {
                 return;
             }
