@@ -29,7 +29,7 @@ const ASSETS: &[(&str, &str)] = assets!(
     "journey.js" "map.css" "map.js" "migration-report.js" "navigation.js" "node-problems.js" "protect.js" "recover.js" "stranded.js"
     "routes.js" "waves.js"
     "sites.js" "states.js" "stream-form.js" "stream.js" "streams.js" "texts.js" "users.js"
-    "acl-file.js" "brokers.js" "cluster-changes.js" "link-drift.js" "link-maintenance.js" "link-settings.js"
+    "brokers.js" "cluster-changes.js" "link-drift.js" "link-maintenance.js" "link-settings.js"
     "long-work.js" "message-instances.js" "retire-queues.js" "sha256.js" "verify.js"
 );
 
@@ -111,7 +111,9 @@ fn answer(request: &HttpRequest, path: &str) -> HttpResponse {
 
 #[cfg(test)]
 mod tests {
-    use super::{FILES, File, is_page};
+    use std::collections::BTreeSet;
+
+    use super::{FILES, File, find, is_page};
 
     /// The content security policy blocks all of these, so they would fail silently.
     #[test]
@@ -124,6 +126,21 @@ mod tests {
             let outside = content.replace("http://www.w3.org/", "");
             assert!(!outside.contains("http://") && !outside.contains("https://"), "{path} names another site");
         }
+    }
+
+    #[test]
+    fn the_page_names_exactly_the_modules_of_its_first_view() {
+        let modules = |path: &str, before: &str| -> Vec<&'static str> {
+            let names = find(path).unwrap().content.split(before).skip(1).filter_map(|rest| rest.split('"').next());
+            names.filter(|name| name.ends_with(".js")).collect()
+        };
+        let (mut imported, mut next) = (BTreeSet::new(), vec!["console.js", "overview.js"]);
+        while let Some(name) = next.pop() {
+            if imported.insert(name) {
+                next.extend(modules(&format!("/assets/{name}"), " from \"./"));
+            }
+        }
+        assert_eq!(BTreeSet::from_iter(modules("/", "\"./assets/")), imported, "change index.html");
     }
 
     #[test]
