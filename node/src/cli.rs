@@ -82,7 +82,7 @@ use std::process::ExitCode;
 
 use causeway_api::VersionAnswer;
 use causeway_core::error_code::ErrorCode;
-use causeway_core::file_text::{FileText, decode, is_invisible, stray_characters};
+use causeway_core::file_text::{decode, is_invisible, stray_characters};
 use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
 use serde_json::{Value, json};
@@ -131,8 +131,7 @@ pub fn execute(arguments: impl IntoIterator<Item = OsString>, mut screen: Screen
             return Exit::Done;
         }
     };
-    let Arguments { shared, command } = arguments;
-    let mut shared = shared.with_earlier_variable();
+    let Arguments { mut shared, command } = arguments;
     if shared.output == Format::Yaml {
         (screen.yaml, shared.output) = (true, Format::Json);
     }
@@ -263,11 +262,7 @@ fn token_in(variable: &str, file: Option<&Path>) -> Result<Option<Zeroizing<Stri
             let read =
                 std::fs::File::open(path).and_then(|file| file.take(MAXIMUM_TOKEN_BYTES).read_to_end(&mut bytes));
             read.map_err(|error| Failure::usage(format!("{place} cannot be read: {error}")))?;
-            let FileText { text, is_damaged } = decode(&bytes);
-            let text = Zeroizing::new(text);
-            if is_damaged {
-                return Err(Failure::usage(format!("{place} is neither UTF-8 nor UTF-16 text; save it as UTF-8")));
-            }
+            let text = decode(&bytes).map_err(|error| Failure::usage(format!("{place} cannot be read: {error}")))?;
             (text, place)
         }
     };
@@ -341,7 +336,5 @@ fn inspect(directory: &Path, format: Format, screen: &mut Screen) -> Exit {
     }
 }
 
-#[cfg(test)]
-mod earlier_tests;
 #[cfg(test)]
 mod tests;

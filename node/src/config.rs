@@ -221,10 +221,7 @@ pub fn load(path: Option<&Path>) -> Result<Loaded, Faults> {
     });
     match path {
         None => parse("version = 1", "defaults", variables),
-        Some(path) => {
-            let (content, origin) = (file::read(path)?, path.display().to_string());
-            parse_all(&content.text, &origin, variables, file::encoding_faults(&content, &origin))
-        }
+        Some(path) => parse(&file::read(path)?, &path.display().to_string(), variables),
     }
 }
 
@@ -237,15 +234,7 @@ pub fn parse(
     origin: &str,
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Loaded, Faults> {
-    parse_all(text, origin, variables, Vec::new())
-}
-
-fn parse_all(
-    text: &str,
-    origin: &str,
-    variables: impl IntoIterator<Item = (String, String)>,
-    mut faults: Vec<Fault>,
-) -> Result<Loaded, Faults> {
+    let mut faults = Vec::new();
     let mut draft = file::parse(text, origin, &mut faults);
     let mut notes = env::apply(&mut draft, variables, &mut faults);
     let config = resolve::resolve(&draft, &mut faults);
@@ -319,9 +308,7 @@ mod tests {
     fn a_file_is_read_as_windows_editors_save_it() {
         let text = "\u{feff}Version = 1\r\n[HTTP]\r\nListen\u{a0}= “127.0.0.1：7511” # 端口\r\n";
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let gb18030 =
-            b"# \xb6\xcb\xbf\xda\r\nversion = 1\r\n[http]\r\nlisten = \"127.0.0.1:7511\" # \xb6\xcb\xbf\xda\r\n";
-        for bytes in [text.as_bytes(), &utf16, gb18030] {
+        for bytes in [text.as_bytes(), &utf16] {
             assert_eq!(loaded(bytes).expect("valid").http.listen.port(), 7511);
         }
     }
@@ -330,6 +317,7 @@ mod tests {
     fn what_an_editor_left_unclear_is_refused_with_its_line() {
         for (bytes, line, cause) in [
             (&b"version = 1\n[log]\nlevel = \"\xb6\xcb\""[..], "line 3)", "save the file as UTF-8"),
+            (b"version = 1\r\n# \xb6\xcb\xbf\xda\r\n", "line 2)", "save the file as UTF-8"),
             ("version = 1\n[node]\nname = \"a”\n".as_bytes(), "line 3)", "a typographic quote"),
             (
                 "version = 1\n[node]\ndata_directory = \"/a\u{200b}\"\n".as_bytes(),

@@ -33,73 +33,6 @@ pub enum LogFormat {
 /// Modules that log details of interest only to themselves at INFO.
 const QUIET: &str = "actix_server=warn,actix_http=warn,rskafka=off";
 
-/// Former names of modules, most of them in the single crate `causeway`, and their present names.
-const FORMER_MODULES: &[(&str, &str)] = &[
-    // The first match counts, so modules that moved within their crate stand before the crates.
-    ("causeway::admin::auth", "causeway_admin::http::auth"),
-    ("causeway::admin::divergence", "causeway_admin::links::divergence"),
-    ("causeway::admin::drills", "causeway_admin::links::drills"),
-    ("causeway::admin::failures", "causeway_admin::streams::failures"),
-    ("causeway::admin::key_rotation", "causeway_admin::cluster::key_rotation"),
-    ("causeway::admin::link_groups", "causeway_admin::links::groups"),
-    ("causeway::admin::link_operations", "causeway_admin::links::operations"),
-    ("causeway::admin::networks", "causeway_admin::instances::networks"),
-    ("causeway::admin::node_changes", "causeway_admin::cluster::node_changes"),
-    ("causeway::admin::nodes", "causeway_admin::cluster::nodes"),
-    ("causeway::admin::partitions", "causeway_admin::streams::partitions"),
-    ("causeway::admin::server", "causeway_admin::server"),
-    ("causeway::admin::tls", "causeway_admin::http::tls"),
-    ("causeway::admin::watch", "causeway_admin::streams::watch"),
-    ("causeway::app::neighbours", "causeway::app::peer_status"),
-    ("causeway::app::tenancy", "causeway::app::lease_renewer"),
-    ("causeway::links::conductor", "causeway_dr::moves::driver"),
-    ("causeway::links::delayed::giving", "causeway_dr::moves::deliver"),
-    ("causeway::links::keeper", "causeway_dr::topics::sync"),
-    ("causeway::links::progress", "causeway_dr::offsets::sync"),
-    ("causeway::replicate::fetch", "causeway_replication::read::fetch"),
-    ("causeway::replicate::grpc::given_back", "causeway_replication::grpc::redelivery"),
-    ("causeway::replicate::history::allowance", "causeway_replication::read::cold_reads::quota"),
-    ("causeway::replicate::late", "causeway_replication::recover::late"),
-    ("causeway::replicate::property_writer", "causeway_replication::transform::property_writer"),
-    ("causeway::replicate::selection", "causeway_replication::rocketmq::selection"),
-    ("causeway::replicate::sink", "causeway_replication::write::sink"),
-    ("causeway::supervisor::reluctance", "causeway_runtime::supervisor::stuck_membership"),
-    ("causeway::admin", "causeway_admin"),
-    ("causeway::certs", "causeway_certs"),
-    ("causeway::connect", "causeway_runtime::connections"),
-    ("causeway::lease", "causeway_replication::lease"),
-    ("causeway::links", "causeway_dr::links"),
-    ("causeway::relay", "causeway_runtime::relay"),
-    ("causeway::replicate", "causeway_replication"),
-    ("causeway::secrets", "causeway_runtime::secrets"),
-    ("causeway::status", "causeway_runtime::status"),
-    ("causeway::supervisor", "causeway_runtime::supervisor"),
-    ("causeway::telemetry", "causeway_runtime::telemetry"),
-    ("causeway::traces", "causeway_replication::traces"),
-    ("causeway::verification", "causeway_runtime::verification"),
-    ("causeway_admin::http::server", "causeway_admin::server"),
-    ("causeway_admin::links::failover_rule", "causeway_dr::failover_rule"),
-    ("causeway_admin::links::settings_sync", "causeway_dr::settings_sync"),
-    ("causeway_runtime::links::stage_timer", "causeway_dr::sites::stage_timer"),
-    ("causeway_runtime::links", "causeway_dr::links"),
-    ("causeway_dr::links::delayed::deliver", "causeway_dr::moves::deliver"),
-    ("causeway_dr::links::topics", "causeway_dr::topics"),
-    ("causeway_dr::links::topic_sync", "causeway_dr::topics::sync"),
-    ("causeway_dr::links::refill", "causeway_dr::topics::refill"),
-    ("causeway_dr::links::drift", "causeway_dr::settings"),
-    ("causeway_dr::links::delayed", "causeway_dr::delayed"),
-    ("causeway_dr::links::recalls", "causeway_dr::delayed::recalls"),
-    ("causeway_dr::links::switchover_driver", "causeway_dr::moves::driver"),
-    ("causeway_dr::links::opening", "causeway_dr::moves::opening"),
-    ("causeway_dr::links::offset_sync", "causeway_dr::offsets::sync"),
-    ("causeway_dr::links::drills", "causeway_dr::offsets::drills"),
-    ("causeway_dr::links::failure_log", "causeway_dr::offsets::failure_log"),
-    ("causeway_dr::links::group_creation", "causeway_dr::offsets::group_creation"),
-    ("causeway_dr::links::pops", "causeway_dr::offsets::pops"),
-    ("causeway_dr::plan", "causeway_dr::moves::plan"),
-    ("causeway_proxy", "causeway_rocketmq_grpc"),
-];
-
 /// A malformed log filter.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -167,7 +100,8 @@ pub fn check_filter(text: &str) -> Result<(), String> {
 }
 
 fn parse_filter(text: &str) -> Result<Targets, String> {
-    for directive in text.split(',').map(str::trim) {
+    let directives: Vec<&str> = text.split(',').map(str::trim).collect();
+    for &directive in &directives {
         let (target, level) = match directive.split_once('=') {
             Some((target, level)) => (Some(target), level),
             None => (None, directive),
@@ -182,21 +116,7 @@ fn parse_filter(text: &str) -> Result<Targets, String> {
         }
     }
     // The operator's directives come later, so they take precedence for the same module.
-    Targets::from_str(&format!("{QUIET},{}", renamed(text))).map_err(|error| error.to_string())
-}
-
-/// Replaces former module names, so that old filters continue to work.
-fn renamed(text: &str) -> String {
-    let current = |directive: &str| {
-        // A module can have moved twice.
-        let moved = FORMER_MODULES.iter().fold(directive.trim().to_owned(), |directive, (former, current)| {
-            let rest = directive.strip_prefix(former).filter(|rest| rest.starts_with(['=', ':']));
-            rest.map_or_else(|| directive.clone(), |rest| format!("{current}{rest}"))
-        });
-        // This one had nearly all of its crate in it.
-        moved.replace("causeway_dr::links=", "causeway_dr=")
-    };
-    text.split(',').map(current).collect::<Vec<_>>().join(",")
+    Targets::from_str(&format!("{QUIET},{}", directives.join(","))).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -205,7 +125,7 @@ mod tests {
 
     #[test]
     fn levels_and_modules_are_read_and_slips_are_not() {
-        for good in ["info", "WARN", "off", "info,causeway::replicate=debug", "info, causeway=trace"] {
+        for good in ["info", "WARN", "off", "info,causeway_replication=debug", "info, causeway=trace"] {
             assert_eq!(check_filter(good), Ok(()), "{good}");
         }
         for bad in ["", "infoo", "3", "info,", "=debug", "causeway=loud", "a b=info", "info;debug"] {
@@ -222,14 +142,12 @@ mod tests {
     }
 
     #[test]
-    fn filters_of_former_modules_go_on_working() {
+    fn a_filter_covers_the_modules_that_begin_with_its_name() {
         let enabled =
             |text: &str, target: &str| parse_filter(text).expect("valid").would_enable(target, &tracing::Level::DEBUG);
-        assert!(enabled("info,causeway::replicate=debug", "causeway_replication::write::sink"));
-        assert!(enabled("info, causeway::connect::refusals=debug", "causeway_runtime::connections::refusals"));
-        assert!(enabled("info,causeway::replicate::sink=debug", "causeway_replication::write::sink"));
-        assert!(!enabled("info,causeway::replicate=debug", "causeway_runtime::relay"));
-        assert!(enabled("info,causeway=debug", "causeway_runtime::relay"), "a prefix covers all crates");
+        assert!(enabled("info, causeway_replication=debug", "causeway_replication::write::sink"));
+        assert!(!enabled("info,causeway_replication=debug", "causeway_runtime::relay"));
+        assert!(enabled("info,causeway=debug", "causeway_runtime::relay"));
     }
 
     #[test]

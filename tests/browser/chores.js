@@ -95,18 +95,17 @@ async function users(user) {
     user.page
       .getByLabel("ACL file")
       .setInputFiles({ name: "plain_acl.yml", mimeType: "text/yaml", buffer: Buffer.from(text) });
-  await choose(ACL.replace("secretKey: ", "secretKey:"));
-  await user.sees("plain_acl.yml, line 3:");
-  await choose(ACL);
-  await user.seesNo("plain_acl.yml, line 3:");
   await user.fill({ "Also without TLS": true });
+  await choose(ACL.replace("not-for-the-page", "01234567"));
+  user.expectRefusal(/400.*:align/);
+  await user.press("Review");
+  await user.sees("plain_acl.yml cannot be read: line 3:");
+  await choose(ACL);
   // These brokers have no access control.
   user.expectRefusal(/502.*:align/);
   const [answer] = await Promise.all([user.page.waitForResponse(/:align\?/), user.press("Review")]);
   assert.match(answer.url(), /without_tls=true&with_users=true&dry_run=true/);
-  assert.deepEqual(answer.request().postDataJSON().acl_file.accounts, {
-    "shop-user": { secret_key: "not-for-the-page", topic_perms: ["payments=PUB|SUB"] },
-  });
+  assert.deepEqual(answer.request().postDataJSON().acl_files, [{ name: "plain_acl.yml", base64: btoa(ACL) }]);
   await user.sees("has no users to compare");
   assert.doesNotMatch(await user.dialog.innerText(), /not-for-the-page/);
   await user.check();

@@ -1,63 +1,26 @@
 //! Text of files as editors save them and people paste them: encodings and characters that cannot be seen.
 
-/// Text of a file, without its byte-order mark.
-#[derive(Clone, PartialEq, Eq)]
-pub struct FileText {
-    /// Bytes that are not text are replaced by U+FFFD.
-    pub text: String,
-    /// True if there were such bytes, as in files of a legacy code page (GB18030, Windows-1252).
-    pub is_damaged: bool,
+use zeroize::Zeroizing;
+
+/// Bytes of another encoding, such as GB18030, Windows-1252, or UTF-16 without its mark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} is neither UTF-8 nor UTF-16 with a byte-order mark; save the file as UTF-8")]
+pub struct NotText {
+    /// First line with such bytes, counted from 1.
+    pub line: usize,
 }
 
-impl FileText {
-    /// Lines, counted from 1, whose content is not certain. Comments do not count. In a legacy code page, also bytes
-    /// that look like UTF-8 mean something else.
-    #[must_use]
-    pub fn uncertain_lines(&self) -> Vec<usize> {
-        if !self.is_damaged {
-            return Vec::new();
-        }
-        let lines = (1_usize..).zip(self.text.lines());
-        lines.filter(|(_, line)| !without_comment(line).is_ascii()).map(|(number, _)| number).collect()
-    }
-}
-
-/// Decodes UTF-8 and UTF-16, with or without a byte-order mark. Allocates once, so that no copy of a secret is left
-/// behind.
-#[must_use]
-pub fn decode(bytes: &[u8]) -> FileText {
-    // Three bytes are the longest replacement of one.
-    let text = String::with_capacity(bytes.len().saturating_mul(3));
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes, text),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes, text),
-        [0xef, 0xbb, 0xbf, rest @ ..] => decode_utf8(rest, text),
-        [1..=255, 0, ..] => decode_utf16(bytes, u16::from_le_bytes, text),
-        [0, 1..=255, ..] => decode_utf16(bytes, u16::from_be_bytes, text),
-        _ => decode_utf8(bytes, text),
-    }
-}
-
-fn decode_utf8(bytes: &[u8], mut text: String) -> FileText {
-    let mut is_damaged = false;
-    for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        if !chunk.invalid().is_empty() {
-            text.push(char::REPLACEMENT_CHARACTER);
-            is_damaged = true;
-        }
-    }
-    FileText { text, is_damaged }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, mut text: String) -> FileText {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let mut is_damaged = !rest.is_empty();
-    for letter in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        is_damaged |= letter.is_err();
-        text.push(letter.unwrap_or(char::REPLACEMENT_CHARACTER));
-    }
-    FileText { text, is_damaged }
+/// Decodes UTF-8, or UTF-16 with a byte-order mark. Removes the mark. The text may be a secret.
+///
+/// # Errors
+/// [`NotText`].
+pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, NotText> {
+    let (text, _, is_damaged) = encoding_rs::UTF_8.decode(bytes);
+    let text = Zeroizing::new(text.into_owned());
+    // Without its mark, UTF-16 can be valid UTF-8 with zero bytes.
+    let is_foreign = |letter| letter == '\0' || is_damaged && letter == char::REPLACEMENT_CHARACTER;
+    let line = (1..).zip(text.lines()).find_map(|(number, line)| line.contains(is_foreign).then_some(number));
+    line.map_or(Ok(text), |line| Err(NotText { line }))
 }
 
 /// Line of a TOML or YAML file without its comment. In doubt, the comment is part of the result.
@@ -138,8 +101,6 @@ pub fn without_line_end(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -155,23 +116,25 @@ mod tests {
             marked.as_bytes().to_vec(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(text, u16::to_le_bytes),
-            utf16(text, u16::to_be_bytes),
         ] {
-            let found = decode(&bytes);
-            assert_eq!((found.text.as_str(), found.is_damaged), (text, false), "{bytes:?}");
+            assert_eq!(*decode(&bytes).unwrap(), text, "{bytes:?}");
         }
+        assert_eq!(*decode("\u{fffd}".as_bytes()).unwrap(), "\u{fffd}");
     }
 
     #[test]
-    fn a_legacy_code_page_is_certain_only_in_comments() {
-        // GB18030: "名" is c3 fb, and "联通" is c1 aa cd a8, which is also valid UTF-8 in part.
-        let bytes = b"a = 1 # \xc3\xfb\n# \xc3\xfb\nb = \"\xc3\xfb\"\nc = \"x#\xcd\xa8\"\nd = 2\n";
-        let found = decode(bytes);
-        assert!(found.is_damaged);
-        assert_eq!(found.uncertain_lines(), [3, 4]);
-        assert_eq!(decode("b = \"名\"\n".as_bytes()).uncertain_lines(), Vec::<usize>::new());
-        assert!(decode(&[0xff, 0xfe, b'a']).is_damaged);
+    fn any_other_encoding_is_refused_with_its_first_line() {
+        for (bytes, line) in [
+            // "名" in GB18030.
+            (b"a = 1\r\n# \xc3\xfb\r\nb = \"\xc3\xfb\"".to_vec(), 2),
+            (utf16("hunter2", u16::to_le_bytes), 1),
+            (utf16("hunter2", u16::to_be_bytes), 1),
+            ([utf16("\u{feff}a\nb\n", u16::to_le_bytes), vec![b'c']].concat(), 3),
+            // "a" in UTF-32, whose mark begins with that of UTF-16.
+            (vec![0xff, 0xfe, 0, 0, b'a', 0, 0, 0], 1),
+        ] {
+            assert_eq!(decode(&bytes), Err(NotText { line }), "{bytes:?}");
+        }
     }
 
     #[test]
@@ -207,14 +170,6 @@ mod tests {
     fn one_line_end_is_removed() {
         for (text, expected) in [("a\n", "a"), ("a\r\n", "a"), ("\u{feff}a", "a"), ("a\n\n", "a\n"), ("a ", "a ")] {
             assert_eq!(without_line_end(text), expected, "{text:?}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn any_bytes_are_decoded_without_growing(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let text = decode(&bytes).text;
-            prop_assert!(text.len() <= bytes.len() * 3);
         }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! 1. [`settings`], [`difference`]
 //! 2. [`http`]: requests and responses, credentials, permissions, limits
-//! 3. [`validate`], `audit_record`
+//! 3. [`validate`], [`yaml`], `audit_record`
 //! 4. [`state`]: shared state of the handlers, and the interface to the rest of the node; `given_up`
 //! 5. the resources: [`instances`], [`streams`], [`links`], `buses`, [`cluster`], [`users`], `messages`,
 //!    `migrations`, `overview`, `sites`
@@ -35,6 +35,7 @@ pub mod state;
 pub mod streams;
 pub mod users;
 pub mod validate;
+pub mod yaml;
 
 pub use crate::server::{AdminServer, Error, bind, start};
 pub use crate::state::AdminContext;

@@ -13,6 +13,20 @@ use crate::instance::SecretText;
 pub struct AlignRequest {
     /// Users of the primary. They serve this request only, and are not stored. Needs `with_users=true`.
     pub acl_file: Option<AclFile>,
+    /// In place of `acl_file`: the files of the primary as they are, for the node to read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub acl_files: Vec<UploadedFile>,
+}
+
+/// A file as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct UploadedFile {
+    /// Names the file in errors.
+    pub name: String,
+    /// Its bytes in Base64.
+    pub base64: SecretText,
 }
 
 /// Content of `plain_acl.yml`.

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use causeway_core::error_code::ErrorCode;
-use causeway_core::file_text::{FileText, decode, is_pem, stray_characters, without_line_end};
+use causeway_core::file_text::{decode, is_pem, stray_characters, without_line_end};
 use causeway_core::ids::SealingKeyId;
 use causeway_core::instance::SecretReference;
 use zeroize::Zeroizing;
@@ -324,11 +324,7 @@ fn from_file(path: &Path) -> Result<Zeroizing<String>, Error> {
     if bytes.len() > MAXIMUM_SECRET_BYTES {
         return Err(unusable("is larger than 64 KiB".to_owned()));
     }
-    let FileText { text, is_damaged } = decode(&bytes);
-    let text = Zeroizing::new(text);
-    if is_damaged {
-        return Err(unusable("is neither UTF-8 nor UTF-16 text; save it as UTF-8".to_owned()));
-    }
+    let text = decode(&bytes).map_err(|error| unusable(format!("cannot be read: {error}")))?;
     let text = without_line_end(&text);
     if text.is_empty() {
         return Err(unusable("is empty".to_owned()));

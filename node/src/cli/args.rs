@@ -68,7 +68,7 @@ pub struct Shared {
     #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CONTEXT", hide_env_values = true, value_name = "NAME")]
     pub context: Option<String>,
     /// CA certificate (PEM) that verifies an https address
-    #[arg(long, alias = "authority-file", global = true, help_heading = NODE, env = "CAUSEWAY_CA_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CA_FILE", hide_env_values = true, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
     /// Client certificate (PEM) to use instead of a token
     #[arg(long, global = true, help_heading = NODE, env = "CAUSEWAY_CERTIFICATE_FILE", hide_env_values = true, value_name = "FILE")]

@@ -72,7 +72,7 @@ impl Declaration {
     /// [`Failure`].
     pub fn add_buses_of(&mut self, session: &Session) -> Result<(), Failure> {
         let present = match PresentBuses::read(session) {
-            Err(failure) if failure.has(ErrorCode::Forbidden) || failure.has(ErrorCode::NoSuchPath) => return Ok(()),
+            Err(failure) if failure.has(ErrorCode::Forbidden) => return Ok(()),
             present => present?,
         };
         self.allow = Some(present.allow.allow).filter(|rules| !rules.is_empty());
@@ -112,21 +112,27 @@ pub fn masked_settings(mut settings: Value) -> Value {
     settings
 }
 
-/// Settings of an object with the tolerance in effect for each target, so that a default equals its value.
+/// Settings of an object as they take effect on one that has these `now`, so that a default equals its value.
 #[must_use]
-pub fn with_tolerances(mut settings: Value) -> Value {
-    let members = settings.as_object_mut().into_iter().flatten();
-    let targets = members.flat_map(|(name, value)| match (name.as_str(), value) {
-        ("targets", Value::Array(targets)) => targets.as_mut_slice(),
-        ("target", target) => std::slice::from_mut(target),
-        _ => &mut [],
-    });
-    for target in targets {
-        if let (Ok(read), Value::Object(members)) = (serde_json::from_value::<TargetSettings>(target.clone()), target) {
-            members.insert("errors_tolerance".to_owned(), json!(read.tolerance()));
+pub fn in_effect(mut settings: Value, now: Option<&Value>) -> Value {
+    let read = |target: &Value| serde_json::from_value::<TargetSettings>(target.clone()).ok();
+    let mut now = now.cloned().unwrap_or_default();
+    let present: Vec<_> = targets_in(&mut now).filter_map(|target| read(target)).collect();
+    for target in targets_in(&mut settings) {
+        if let Some(wanted) = read(target) {
+            let before = present.iter().find(|before| (&before.id, &before.kind) == (&wanted.id, &wanted.kind));
+            *target = json!(TargetSettings { errors_tolerance: Some(wanted.tolerance()), ..wanted.replacing(before) });
         }
     }
     settings
+}
+
+fn targets_in(settings: &mut Value) -> impl Iterator<Item = &mut Value> {
+    settings.as_object_mut().into_iter().flatten().flat_map(|(name, value)| match (name.as_str(), value) {
+        ("targets", Value::Array(targets)) => targets.as_mut_slice(),
+        ("target", target) => std::slice::from_mut(target),
+        _ => &mut [],
+    })
 }
 
 /// The objects of a cluster's buses with their versions.
@@ -142,17 +148,7 @@ impl PresentBuses {
     pub fn read(session: &Session) -> Result<Self, Failure> {
         let (allow, mut objects) = (session.api.read(&session.api.get("/v1/allow-list")?)?, Vec::new());
         for noun in Noun::ALL {
-            let items = match session.api.list(&noun.collection()) {
-                // A node of an earlier release, which refuses paths that it does not know to all but administrators.
-                Err(failure)
-                    if noun == Noun::EventStream
-                        && (failure.has(ErrorCode::NoSuchPath) || failure.has(ErrorCode::Forbidden)) =>
-                {
-                    continue;
-                }
-                items => items?,
-            };
-            for item in items {
+            for item in session.api.list(&noun.collection())? {
                 let ObjectView { name, version, settings, .. } = session.api.read(&item)?;
                 objects.push((version, (noun, name, settings)));
             }
@@ -176,8 +172,21 @@ mod tests {
     fn a_default_tolerance_compares_as_its_value() {
         let left_out = json!({ "type": "http", "dead_letters": { "bus": "failed" } });
         let named = json!({ "type": "http", "dead_letters": { "bus": "failed" }, "errors_tolerance": "all" });
-        assert_eq!(with_tolerances(json!({ "target": left_out })), json!({ "target": named }));
-        let rule = with_tolerances(json!({ "targets": [named, { "type": "http" }] }));
-        assert_eq!(rule, json!({ "targets": [named, { "type": "http", "errors_tolerance": "none" }] }));
+        let stream = |target: Value| in_effect(json!({ "target": target }), None);
+        assert_eq!(stream(left_out), stream(named.clone()));
+        let rule = in_effect(json!({ "targets": [named, { "type": "http" }] }), None);
+        assert_eq!([0, 1].map(|at| rule["targets"][at]["errors_tolerance"].clone()), ["all", "none"]);
+    }
+
+    #[test]
+    fn a_file_that_leaves_out_keys_and_order_keeps_them() {
+        let file = json!({ "target": { "type": "http", "concurrency": 4 } });
+        let mut now = file.clone();
+        (now["target"]["keeps_order"], now["target"]["keyed_by_source"]) = (json!(false), json!(false));
+        assert_eq!(in_effect(file.clone(), Some(&now)), in_effect(now.clone(), None));
+        let mut on = file.clone();
+        (on["target"]["keeps_order"], on["target"]["keyed_by_source"]) = (json!(true), json!(true));
+        assert_ne!(in_effect(on.clone(), Some(&now)), in_effect(now, None));
+        assert_eq!(in_effect(on, Some(&file)), in_effect(file, None));
     }
 }

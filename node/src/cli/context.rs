@@ -24,9 +24,6 @@ const FILE_VARIABLE: &str = "CAUSEWAY_CONTEXTS";
 const ADDRESS_VARIABLE: &str = "CAUSEWAY_ADDRESS";
 const CONTEXT_VARIABLE: &str = "CAUSEWAY_CONTEXT";
 
-/// The earlier name of `CAUSEWAY_CA_FILE`. It is still read, and never shown.
-const EARLIER_CA_VARIABLE: &str = "CAUSEWAY_AUTHORITY_FILE";
-
 /// Contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -192,13 +189,6 @@ fn write(file: &Path, contexts: &Contexts) -> Result<(), Failure> {
 }
 
 impl Shared {
-    /// Fills in the file of authorities from the variable's earlier name.
-    #[must_use]
-    pub fn with_earlier_variable(mut self) -> Self {
-        self.ca_file = self.ca_file.or_else(|| path_in(EARLIER_CA_VARIABLE));
-        self
-    }
-
     /// Address of the node.
     #[must_use]
     pub fn address(&self) -> &str {

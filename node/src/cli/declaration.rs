@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use causeway_api::bus::PutBus;
 use causeway_api::bus_rule::{PutConnection, PutDestination, PutRule, PutSecret};
 use causeway_api::bus_source::PutSource;
+use causeway_api::change::VersionAnswer;
 use causeway_api::event_stream::PutEventStream;
 use causeway_api::hosted::GROUP_AND_TOPIC;
 use causeway_api::link::{CreateLink, LinkView};
@@ -24,6 +25,9 @@ mod files;
 
 /// Supported version of the file format.
 const VERSION: u32 = 1;
+
+/// Format version of Causeway 0.3.0.
+const OLDEST_NODE_FORMAT: u16 = 8;
 
 /// Contents of a file. Objects that it does not name are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +191,7 @@ impl Present {
     /// [`Failure`].
     pub fn read(session: &Session, with_users: bool) -> Result<Self, Failure> {
         let api = &session.api;
+        expect_supported(&api.read(&api.get("/v1/version")?)?)?;
         let mut paused = Vec::new();
         let instances = api.list("/v1/instances")?.into_iter().map(|item| {
             let view: InstanceView = api.read(&item)?;
@@ -204,11 +209,7 @@ impl Present {
             let primary = (view.primary != view.source).then(|| view.primary.to_string());
             links.push((view.version, CreateLink { primary, ..view.into_request() }));
         }
-        let sites = match site::present(session) {
-            // A node of an earlier release has none.
-            Err(failure) if failure.has(ErrorCode::NoSuchPath) => Vec::new(),
-            sites => sites?,
-        };
+        let sites = site::present(session)?;
         let mut streams = Vec::new();
         for item in api.list("/v1/streams")? {
             let view: StreamView = api.read(&item)?;
@@ -241,6 +242,15 @@ impl Present {
     }
 }
 
+/// Refuses a node before 0.3.0, whose objects would be read only in part.
+fn expect_supported(VersionAnswer { version, command_version, .. }: &VersionAnswer) -> Result<(), Failure> {
+    if *command_version >= OLDEST_NODE_FORMAT {
+        return Ok(());
+    }
+    let message = format!("the node runs Causeway {version}, and this command needs 0.3.0 or later");
+    Err(Failure::new(ErrorCode::Malformed, message).advise("upgrade the node, or use the program of its release"))
+}
+
 /// Encrypted secrets are not exported. They become `kept`, which only a cluster that has them accepts.
 fn of_instance(view: InstanceView) -> CreateInstance {
     CreateInstance {
@@ -258,6 +268,8 @@ mod tests {
     use causeway_core::topic::StartPosition;
 
     use super::*;
+    use crate::cli::exit::Exit;
+    use crate::cli::tests::run_against;
 
     fn read(text: &str) -> Result<Declaration, String> {
         read_bytes(text.as_bytes())
@@ -313,6 +325,14 @@ users:
     }
 
     #[test]
+    fn a_node_before_0_3_0_is_refused() {
+        let version = serde_json::json!({ "version": "0.2.0", "command_version": 7, "node": 1, "cluster": null });
+        let (exit, out, err, _) = run_against(vec![(200, version.to_string())], &["export"]);
+        assert_eq!(out, "");
+        assert!(exit != Exit::Done && err.contains("runs Causeway 0.2.0, and this command needs 0.3.0"), "{err}");
+    }
+
+    #[test]
     fn a_file_is_taken_as_people_type_it() {
         let declared = read(FILE).unwrap();
         let typed = FILE
@@ -324,7 +344,7 @@ users:
         let utf16: Vec<u8> = format!("\u{feff}{typed}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(read_bytes(&utf16).unwrap(), declared);
         let gb18030 = [&b"# \xb6\xcb\xbf\xda\n"[..], FILE.as_bytes()].concat();
-        assert_eq!(read_bytes(&gb18030).unwrap(), declared);
+        assert!(read_bytes(&gb18030).unwrap_err().contains("line 1 is neither UTF-8 nor UTF-16"));
         let timed = read(&FILE.replace("{offset: 7}", "2026-11-20T08:00:00Z")).unwrap();
         assert_eq!(timed.streams[0].source.start, StartPosition::Timestamp(1_795_161_600_000));
     }

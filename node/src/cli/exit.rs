@@ -256,6 +256,7 @@ fn advice(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NoSuchInstance => "causeway instance list",
         ErrorCode::NoSuchStream => "causeway stream list",
         ErrorCode::NoSuchPartition => "causeway partition list STREAM",
+        ErrorCode::NoSuchPath => "compare versions with: causeway version",
         ErrorCode::Unauthenticated => {
             "set CAUSEWAY_TOKEN, or name a file with --token-file; the node printed its token at its first start"
         }

@@ -162,7 +162,7 @@ mod tests {
         {
             assert_eq!(change(registered.clone(), typed).cluster.as_deref(), Some(cluster), "{typed:?}");
         }
-        assert_eq!(change(json!({}), &["--cluster", ""]).cluster, None, "released nodes do not know the field");
+        assert_eq!(change(json!({}), &["--cluster", ""]).cluster, None);
     }
 
     #[test]

@@ -1,11 +1,15 @@
 //! `causeway link drift` and `sync-settings`: settings that differ between the primary and the standby.
 
-use std::path::PathBuf;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 
+use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
+use causeway_admin::yaml::acl_file;
 use causeway_api::acl_file::AlignRequest;
 use causeway_api::drift::{AlignResult, AlignedDifference, Alignment, DifferenceView, Drift};
 use causeway_core::format::{self, time};
 use serde_json::{Value, json};
+use zeroize::Zeroizing;
 
 use crate::cli::Session;
 use crate::cli::args::Format;
@@ -15,7 +19,6 @@ use crate::cli::language::{current, own};
 use crate::cli::link::path;
 use crate::cli::stream_text::word;
 use crate::cli::table::{Cell, Column, Table, Tone};
-use crate::cli::yaml::acl_file;
 
 /// Options for the users of access control.
 pub struct Users {
@@ -24,16 +27,31 @@ pub struct Users {
     pub acl_file: Vec<PathBuf>,
 }
 
+/// Reads a file; `-` is standard input.
+fn bytes_of(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
+    let input: Box<dyn std::io::Read> =
+        if path == Path::new("-") { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(path)?) };
+    let mut bytes = Zeroizing::new(Vec::with_capacity(MAXIMUM_BODY_BYTES + 1));
+    if input.take(u64::try_from(MAXIMUM_BODY_BYTES + 1).unwrap_or(u64::MAX)).read_to_end(&mut bytes)?
+        > MAXIMUM_BODY_BYTES
+    {
+        return Err(std::io::Error::other(format!("it is larger than {MAXIMUM_BODY_BYTES} bytes")));
+    }
+    Ok(bytes)
+}
+
 fn align(session: &Session, name: &str, users: &Users, dry_run: bool) -> Result<Value, Failure> {
-    let body = acl_file::read(&users.acl_file)?.map(|file| AlignRequest { acl_file: Some(file) });
-    let query = format!("?dry_run={dry_run}&with_users={}{}", users.with_users, clear_text(users.without_tls));
+    let Users { with_users, without_tls, acl_file: paths } = users;
+    let read = |path: &PathBuf| (path.display().to_string(), bytes_of(path).map_err(|error| error.to_string()));
+    let file = acl_file::read(&Vec::from_iter(paths.iter().map(read))).map_err(Failure::usage)?;
+    let body = (!paths.is_empty()).then(|| AlignRequest { acl_file: Some(file), acl_files: Vec::new() });
+    let query = format!("?dry_run={dry_run}&with_users={with_users}&without_tls={without_tls}");
     session.api.post(&format!("{}:align{query}", path(name)), body.as_ref())
 }
 
 fn drift(session: &Session, name: &str, users: &Users) -> Result<Value, Failure> {
     if users.acl_file.is_empty() {
-        let query =
-            if users.with_users { format!("?with_users=true{}", clear_text(users.without_tls)) } else { String::new() };
+        let query = format!("?with_users={}&without_tls={}", users.with_users, users.without_tls);
         return session.api.get_within(&format!("{}/drift{query}", path(name)), WORK_TIMEOUT);
     }
     // A file needs a request with a body. It also lets its sender test passwords, which is for administrators.
@@ -112,11 +130,6 @@ pub fn sync_settings(session: &mut Session, name: &str, users: &Users, dry_run: 
         session.screen.line("nothing was changed (--dry-run)");
     }
     Ok(Exit::Done)
-}
-
-/// Sent only if true, because nodes of earlier versions do not know the parameter.
-fn clear_text(without_tls: bool) -> &'static str {
-    if without_tls { "&without_tls=true" } else { "" }
 }
 
 fn table(fourth: &'static str) -> Table {

@@ -10,7 +10,7 @@ use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
 use causeway_admin::streams::rules::try_rules;
 use causeway_api::error::ErrorBody;
 use causeway_api::rule::{RuleFilter, RuleMessage, RuleOutcome, RuleTest, RuleTestAnswer, RuleVerdict};
-use causeway_core::file_text::{FileText, decode};
+use causeway_core::file_text::decode;
 use causeway_core::rules::TransformRules;
 
 use crate::cli::args::Format;
@@ -104,11 +104,7 @@ fn body_of(typed: String) -> Result<(String, bool), Failure> {
 
 /// Reads a text file in the encoding that its editor chose.
 fn text_of(file: &str) -> Result<String, Failure> {
-    let FileText { text, is_damaged } = decode(&bytes_of(file)?);
-    if is_damaged {
-        return Err(unreadable(file, "it is neither UTF-8 nor UTF-16 text; save it as UTF-8"));
-    }
-    Ok(text)
+    decode(&bytes_of(file)?).map(|text| text.to_string()).map_err(|error| unreadable(file, error))
 }
 
 /// Reads a file, limited to the maximum size of a request.

@@ -45,7 +45,7 @@ pub fn once(session: &mut Session) -> Result<Exit, Failure> {
     for line in tasks(&status.nodes, wide, session.screen.width) {
         session.screen.line(line);
     }
-    // Users who are limited to some streams see no buses, and older nodes have none.
+    // Users who are limited to some streams see no buses.
     let readers = crate::cli::bus::text::readers(session).unwrap_or_default();
     if !status.streams.is_empty() {
         session.screen.table(&table(&status, wide));

@@ -20,12 +20,7 @@ const NEAR: usize = 2;
 /// Name of the variable that overrides a key.
 #[must_use]
 pub fn variable(key: &Key) -> String {
-    variable_of(key.path)
-}
-
-/// The variable that overrides the key of a path.
-pub(super) fn variable_of(path: &str) -> String {
-    format!("{PREFIX}{}", path.replace('.', "_").to_uppercase())
+    format!("{PREFIX}{}", key.path.replace('.', "_").to_uppercase())
 }
 
 /// Applies overrides to the draft. Returns notes about variables that look mistyped.
@@ -36,9 +31,7 @@ pub fn apply(
 ) -> Vec<String> {
     let mut notes = Vec::new();
     for (name, text) in variables.into_iter().filter(|(name, _)| name.starts_with(PREFIX)) {
-        let is_named =
-            |key: &&Key| variable(key) == name || key.earlier_path().map(variable_of).as_ref() == Some(&name);
-        let Some(key) = keys::all().find(is_named) else {
+        let Some(key) = keys::all().find(|key| variable(key) == name) else {
             let is_near = |variable: &String| distance(variable, &name) <= NEAR || is_abbreviation(&name, variable);
             let near = keys::all().map(variable).find(is_near);
             notes.extend(near.map(|variable| format!("{name} is not read; did you mean {variable}?")));
@@ -47,11 +40,7 @@ pub fn apply(
         let origin = Origin::Variable(name);
         match read(key, &text) {
             Some(value) => {
-                let before = draft.settings.insert(key.path, Setting { value, origin: origin.clone() });
-                if before.is_some_and(|setting| matches!(setting.origin, Origin::Variable(_))) {
-                    let earlier = key.earlier_path().map(variable_of).unwrap_or_default();
-                    faults.push(Fault::twice(key.path, origin, &variable(key), &earlier));
-                }
+                draft.settings.insert(key.path, Setting { value, origin });
             }
             None => {
                 let (reason, remedy) = match key.form {

@@ -55,11 +55,6 @@ impl Fault {
         }
     }
 
-    /// Reports a key that is set by its current and by its earlier name.
-    pub fn twice(key: &str, origin: Origin, name: &str, earlier: &str) -> Self {
-        Self::new(key, origin, format!("{earlier} is its earlier name, and both are set"), format!("keep {name} alone"))
-    }
-
     /// Adds the value as given, shortened to fit on a line.
     #[must_use]
     pub fn value(mut self, value: impl fmt::Display) -> Self {

@@ -7,8 +7,9 @@ use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
-use causeway_core::file_text::{FileText, decode};
+use causeway_core::file_text::{NotText, decode};
 use toml::de::{DeArray, DeTable, DeValue};
+use zeroize::Zeroizing;
 
 use crate::config::fault::{Fault, Faults, Origin, UNKNOWN};
 use crate::config::keys;
@@ -51,7 +52,7 @@ const MAXIMUM_SYNTAX_FAULTS: usize = 5;
 ///
 /// # Errors
 /// A single fault about the file as a whole.
-pub fn read(path: &Path) -> Result<FileText, Faults> {
+pub fn read(path: &Path) -> Result<Zeroizing<String>, Faults> {
     let whole = |reason: String, remedy: &str| {
         Faults::new(vec![Fault::new(path.display().to_string(), Origin::Nowhere, reason, remedy)])
     };
@@ -70,18 +71,11 @@ pub fn read(path: &Path) -> Result<FileText, Faults> {
             "name a configuration file, not something else",
         ));
     }
-    Ok(decode(&bytes))
-}
-
-/// Faults of the lines whose characters are not certain.
-#[must_use]
-pub fn encoding_faults(content: &FileText, file: &str) -> Vec<Fault> {
-    let lines = content.uncertain_lines().into_iter().take(MAXIMUM_SYNTAX_FAULTS);
-    let fault = |line| {
-        let reason = "the file is neither UTF-8 nor UTF-16, so it is not certain which characters this line has";
-        Fault::new("encoding", Origin::Line { file: file.to_owned(), line }, reason, "save the file as UTF-8")
-    };
-    lines.map(fault).collect()
+    decode(&bytes).map_err(|NotText { line }| {
+        let origin = Origin::Line { file: path.display().to_string(), line };
+        let reason = "this line is neither UTF-8 nor UTF-16 with a byte-order mark";
+        Faults::new(vec![Fault::new("encoding", origin, reason, "save the file as UTF-8")])
+    })
 }
 
 /// Parses the text into a draft and adds all problems to `faults`.
@@ -161,10 +155,7 @@ impl Reader<'_> {
                     if let Some(setting) = read_value(key, key.path, found, origin.clone(), self.faults)
                         && self.draft.settings.insert(key.path, setting).is_some()
                     {
-                        self.faults.push(match key.earlier_path() {
-                            Some(earlier) => Fault::twice(key.path, origin, key.path, earlier),
-                            None => in_capitals(key.path, origin),
-                        });
+                        self.faults.push(in_capitals(key.path, origin));
                     }
                 }
                 (None, DeValue::Table(inner)) if is_section => self.table(inner, &path),

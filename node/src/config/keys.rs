@@ -125,15 +125,6 @@ const fn required(path: &'static str, form: Form, sample: &'static str, doc: &'s
 /// Key of the file's version, before all sections.
 pub const VERSION_KEY: &str = "version";
 
-/// Renamed keys: the current path, and the earlier one, which is still read and never shown.
-const RENAMED: &[(&str, &str)] = &[
-    ("connection.tcp_user_timeout_ms", "connection.unacknowledged_ms"),
-    ("replication.in_flight_timeout_ms", "replication.settle_ms"),
-    ("replication.retry_timeout_ms", "replication.patience_ms"),
-    ("cold_reads.after_ms", "history.after_ms"),
-    ("cold_reads.share_percent", "history.share_percent"),
-];
-
 /// Array of tables with instances.
 pub const INSTANCES: &str = "instances";
 
@@ -142,12 +133,6 @@ impl Key {
     #[must_use]
     pub fn split(&self) -> (&'static str, &'static str) {
         self.path.rsplit_once('.').unwrap_or(("", self.path))
-    }
-
-    /// Earlier name of the key.
-    #[must_use]
-    pub fn earlier_path(&self) -> Option<&'static str> {
-        RENAMED.iter().find(|(path, _)| *path == self.path).map(|(_, earlier)| *earlier)
     }
 
     /// Returns true if the value must not be shown.
@@ -168,17 +153,16 @@ pub fn of_instance() -> impl Iterator<Item = &'static Key> {
     instance::KEYS.iter()
 }
 
-/// Finds a key by its current or earlier path, outside `[[instances]]`.
+/// Finds a key by its path, outside `[[instances]]`.
 #[must_use]
 pub fn find(path: &str) -> Option<&'static Key> {
-    all().find(|key| key.path == path || key.earlier_path() == Some(path))
+    all().find(|key| key.path == path)
 }
 
-/// Returns true for the name of a section, also an earlier one.
+/// Returns true for the name of a section.
 #[must_use]
 pub fn is_section(name: &str) -> bool {
-    let earlier = |path: &str| path.split_once('.').is_some_and(|(section, _)| section == name);
-    SECTIONS.iter().any(|(known, _)| *known == name) || RENAMED.iter().any(|(_, path)| earlier(path))
+    SECTIONS.iter().any(|(known, _)| *known == name)
 }
 
 /// Finds a key of an `[[instances]]` entry.
@@ -190,31 +174,6 @@ pub fn find_in_instance(path: &str) -> Option<&'static Key> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::env::variable_of;
-    use crate::config::parse;
-
-    #[test]
-    fn an_earlier_name_means_the_same_and_stands_alone() {
-        let shown = |text: &str, variables: &[(String, String)]| {
-            let loaded = parse(&format!("version = 1\n{text}"), "f", variables.iter().cloned());
-            loaded.map(|loaded| format!("{:?}", loaded.config)).map_err(|faults| faults.to_string())
-        };
-        for (path, earlier) in RENAMED {
-            let Some(Preset::Integer(default)) = find(path).map(|key| key.preset) else { panic!("{path}") };
-            let value = default + 1;
-            let [now, before] = [path, earlier].map(|path| format!("{path} = {value}\n"));
-            let changed = shown(&now, &[]).expect("valid");
-            assert_ne!(changed, shown("", &[]).expect("valid"), "{path}");
-            assert_eq!(shown(&before, &[]).as_ref(), Ok(&changed), "{earlier}");
-            let both = shown(&format!("{now}{before}"), &[]).expect_err("set twice");
-            assert!(both.contains(path) && both.contains(earlier), "{both}");
-
-            let [now, before] = [path, earlier].map(|path| (variable_of(path), value.to_string()));
-            assert_eq!(shown("", std::slice::from_ref(&before)).as_ref(), Ok(&changed), "{}", before.0);
-            let both = shown("", &[now.clone(), before.clone()]).expect_err("set twice");
-            assert!(both.contains(&now.0) && both.contains(&before.0), "{both}");
-        }
-    }
 
     #[test]
     fn every_key_is_in_a_section_is_documented_and_has_its_unit_in_its_name() {

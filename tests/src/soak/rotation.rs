@@ -103,7 +103,7 @@ impl Keys {
 
 /// Sets the credential provider of an instance.
 pub fn change_credentials(node: &Node, instance: &str, provider: &str) {
-    succeeded(&node.command(&["instance", "change", instance, "--credentials", provider]));
+    succeeded(&node.command(&["instance", "update", instance, "--credentials", provider]));
 }
 
 pub fn run(plan: RotationPlan, progress: &mut dyn FnMut(&str)) -> RotationReport {

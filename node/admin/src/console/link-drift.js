@@ -3,7 +3,6 @@
 
 /** @import { Api } from "./types.d.ts" */
 
-import { readAclFiles } from "./acl-file.js";
 import { may, mayAll } from "./api.js";
 import { change, dialog } from "./change.js";
 import { el, put } from "./elements.js";
@@ -54,36 +53,35 @@ export async function drift(name) {
  * @param {Api["LinkView"]} link
  */
 export function carryUsers(link) {
-  /** @type {Api["AclFile"] | undefined} */
-  let file;
+  /** @type {Api["UploadedFile"][]} */
+  let files = [];
   change({
     title: t("Carry users from {} to {}", link.primary, standbyOf(link)),
     intro: t("Copies RocketMQ users with their passwords and rights, and syncs the other settings too."),
     confirm: t("Carry users"),
     fields: [WITHOUT_TLS],
-    beside: () => aclField((read) => (file = read)),
+    beside: () => aclField((read) => (files = read)),
     request: (/** @type {{ without_tls: boolean }} */ query) =>
       request("POST /v1/links/{name}:align", {
         path: { name: link.name },
         query: { ...query, with_users: true },
-        body: { acl_file: file },
+        body: { acl_files: files },
       }),
     ...outcomes(link),
   });
 }
 
 /**
- * A file is read when it is chosen. One with a fault keeps the form from being sent.
- * @param {(file: Api["AclFile"] | undefined) => void} chosen
+ * Files are loaded when they are chosen. The node reads their YAML.
+ * @param {(files: Api["UploadedFile"][]) => void} chosen
  */
 function aclField(chosen) {
   const [hint, fault] = [el("p", { class: "hint", id: "acl-hint" }), el("p", { class: "fault", role: "alert" })];
   const read = async () => {
     input.setCustomValidity(t("Reading …"));
-    chosen(undefined);
     let problem = "";
     try {
-      if (input.files.length > 0) chosen(await readAclFiles([...input.files]));
+      chosen(await Promise.all([...input.files].map(uploaded)));
     } catch (error) {
       problem = /** @type {Error} */ (error).message;
     }
@@ -93,6 +91,14 @@ function aclField(chosen) {
   const input = el("input", { id: "acl", type: "file", multiple: true, "aria-describedby": "acl-hint", change: read });
   put(hint, t("Only for brokers with access control 1.0: their plain_acl.yml. It is not stored."));
   return el("div", { class: "field" }, el("label", { for: "acl" }, t("ACL file")), input, hint, fault);
+}
+
+/** @param {File} file */
+async function uploaded(file) {
+  // In Base64, a larger one exceeds the 1 MiB of a request.
+  if (file.size > 750 * 1024) throw new Error(t("{} is larger than 750 KiB.", file.name));
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  return { name: file.name, base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")) };
 }
 
 /** @param {string} name */

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use actix_web::HttpRequest;
 use actix_web::web::{Data, Path, Payload};
-use causeway_api::acl_file::{AclFile, AlignRequest, name_and_right};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use causeway_api::acl_file::{AclFile, AlignRequest, UploadedFile, name_and_right};
 use causeway_api::drift::{AlignQuery, AlignResult, AlignedDifference, Alignment, DifferenceView, Drift, DriftQuery};
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::Timestamp;
@@ -29,6 +31,7 @@ use crate::http::routing::Route;
 use crate::links::find;
 use crate::links::topic_rights::expect_rights;
 use crate::state::{AdminContext, AppState};
+use crate::yaml;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
@@ -113,7 +116,21 @@ fn shown<'a>(context: &AdminContext, link: &Link, look: &'a DriftReport) -> Vec<
 /// Users in the body of a request, if it has any.
 fn acl_file(body: &[u8], with_users: bool) -> Result<Option<AclFile>, Error> {
     let request: Option<AlignRequest> = if body.trim_ascii().is_empty() { None } else { parse_json(body)? };
-    let Some(file) = request.and_then(|request| request.acl_file) else { return Ok(None) };
+    let AlignRequest { acl_file, acl_files } = request.unwrap_or_default();
+    let refused = |message: &str| Error::field(ErrorCode::InvalidRequest, "acl_files", message);
+    let file = match acl_file {
+        None if acl_files.is_empty() => return Ok(None),
+        Some(file) if acl_files.is_empty() => file,
+        Some(_) => return Err(refused("send either acl_file or acl_files")),
+        // Only administrators get here with it, so nobody else has YAML parsed.
+        None if !with_users => return Err(refused("it needs with_users=true")),
+        None => {
+            let decoded = |UploadedFile { name, base64 }| {
+                (name, STANDARD.decode(base64.expose()).map(Into::into).map_err(|_| "it is not Base64".to_owned()))
+            };
+            yaml::acl_file::read(&Vec::from_iter(acl_files.into_iter().map(decoded))).map_err(|why| refused(&why))?
+        }
+    };
     let fault = |field: String, message: &str| RequestFault::of(ErrorCode::InvalidRequest, &field, message);
     let mut faults = Vec::from_iter((!with_users).then(|| fault("acl_file".to_owned(), "it needs with_users=true")));
     for (name, account) in &file.accounts {
@@ -131,11 +148,12 @@ fn acl_file(body: &[u8], with_users: bool) -> Result<Option<AclFile>, Error> {
 
 async fn align(site: Data<AppState>, who: Identity, request: HttpRequest, path: Path<String>, body: Payload) -> Answer {
     let AlignQuery { dry_run, with_users, without_tls } = read_query(&request)?;
-    let file = acl_file(&read_bytes(&request, body, MAXIMUM_BODY_BYTES).await?, with_users)?;
+    let body = read_bytes(&request, body, MAXIMUM_BODY_BYTES).await?;
     let view = who.view(site.context.cluster.view());
     let link = find(&view, &path)?;
     let scope = allowed(&who, with_users, Role::Admin)?;
     expect_rights(&who, &link.spec)?;
+    let file = acl_file(&body, with_users)?;
     check_version(&request, link.version)?;
     if let Some(operation) = &link.operation {
         let message = format!("a {} of link {} is under way: align when it is over", operation.kind, link.spec.name);
@@ -185,6 +203,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use actix_web::http::{Method, StatusCode};
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
     use causeway_core::command::Command;
     use causeway_core::operation::OperationKind;
     use serde_json::json;
@@ -201,6 +221,37 @@ mod tests {
         assert!(!refusal(json!({ "secret_key": 12_345_678 }), true).contains("12345678"));
         let all = refusal(json!({ "secret_key": "", "topic_perms": ["salaries:DENY"] }), false);
         assert!(["with_users", "is empty", "needs the form"].iter().all(|part| all.contains(part)), "{all}");
+    }
+
+    fn upload(text: &str) -> serde_json::Value {
+        json!({ "acl_files": [{ "name": "plain_acl.yml", "base64": STANDARD.encode(text) }] })
+    }
+
+    #[test]
+    fn an_uploaded_file_gives_its_users_or_the_cause() {
+        let read = |body: &serde_json::Value, with_users| super::acl_file(body.to_string().as_bytes(), with_users);
+        let good = upload("accounts: [{accessKey: shop-user, secretKey: s3cret-1}]");
+        assert_eq!(read(&good, true).unwrap().unwrap().accounts["shop-user"].secret_key.expose(), "s3cret-1");
+        for (body, with_users, cause) in [
+            (json!({ "acl_file": { "accounts": {} }, "acl_files": good["acl_files"] }), true, "either"),
+            (json!({ "acl_files": [{ "name": "a.yml", "base64": "s3cret!" }] }), true, "not Base64"),
+            (good, false, "with_users"),
+        ] {
+            let refusal = format!("{:?}", read(&body, with_users).unwrap_err());
+            assert!(refusal.contains(cause) && !refusal.contains("s3cret"), "{refusal}");
+        }
+    }
+
+    #[actix_web::test]
+    async fn a_fault_of_an_uploaded_file_names_its_line_in_both_languages() {
+        let body = upload("accounts:\n- accessKey: shop-user\n  secretKey: s3cret\n");
+        let ask = |headers| Ask(Method::POST, "/v1/links/dr:align?with_users=true", Some(body.clone()), headers);
+        let answers = run(&Fixture::with_a_link(), vec![ask(&[]), ask(&[("Causeway-Language", "zh")])]).await;
+        for (answer, line) in answers.iter().zip(["line 3: brokers need", "第 3 行"]) {
+            let text = answer.2.to_string();
+            assert_eq!(answer.0, StatusCode::BAD_REQUEST, "{text}");
+            assert!(text.contains("plain_acl.yml") && text.contains(line) && !text.contains("s3cret"), "{text}");
+        }
     }
 
     #[actix_web::test]

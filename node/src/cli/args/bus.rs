@@ -23,7 +23,6 @@ pub enum ObjectCommand {
         name: String,
     },
     /// Delete an unused object
-    #[command(alias = "remove")]
     Delete {
         /// Name of the object; for a rule, BUS/NAME
         name: String,
@@ -35,7 +34,6 @@ pub enum ObjectCommand {
 #[derive(Debug, Subcommand)]
 pub enum BusCommand {
     /// Create an event bus and the topic that stores its events
-    #[command(alias = "add")]
     Create {
         /// Name of the bus
         name: String,
@@ -54,7 +52,6 @@ pub enum BusCommand {
     /// Update a bus
     ///
     /// Options that you omit keep their values.
-    #[command(alias = "change")]
     Update {
         /// Name of the bus
         name: String,
@@ -82,7 +79,7 @@ pub enum BusCommand {
         #[arg(long = "rule", value_name = "NAME", required = true)]
         rules: Vec<String>,
         /// Start of the range: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago
-        #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
+        #[arg(long = "since", value_name = "TIME", value_parser = parse::time_or_ago)]
         from: Timestamp,
         /// End of the range (default: now)
         #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
@@ -148,7 +145,7 @@ pub struct EventArguments {
     /// Name of the bus
     pub name: String,
     /// Start of the range: 2026-11-20T08:00:00Z, or 30m for 30 minutes ago (default: 10m)
-    #[arg(long = "since", alias = "from", value_name = "TIME", value_parser = parse::time_or_ago)]
+    #[arg(long = "since", value_name = "TIME", value_parser = parse::time_or_ago)]
     pub from: Option<Timestamp>,
     /// End of the range (default: now)
     #[arg(long, value_name = "TIME", value_parser = parse::time_or_ago)]
@@ -173,7 +170,6 @@ pub enum SourceCommand {
     ///
     /// Choose --rocketmq, --kafka, --webhook or --schedule. Without one, the source is only a name for applications
     /// that publish through the API.
-    #[command(alias = "add")]
     Create {
         /// Name of the source, unique across all buses
         name: String,
@@ -191,7 +187,6 @@ pub enum SourceCommand {
     /// Update a source
     ///
     /// Options that you omit keep their values. Changing the topic resets the position.
-    #[command(alias = "change")]
     Update {
         /// Name of the source
         name: String,

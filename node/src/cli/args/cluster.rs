@@ -26,7 +26,7 @@ pub enum ClusterCommand {
     /// Needs a join token from causeway cluster token.
     Join {
         /// cluster.advertise address of any node of the cluster
-        #[arg(long, alias = "at", value_name = "HOST:PORT")]
+        #[arg(long, value_name = "HOST:PORT")]
         peer: String,
         /// File with the join token (default: $CAUSEWAY_JOIN_TOKEN)
         #[arg(long, value_name = "FILE")]
@@ -40,7 +40,7 @@ pub enum ClusterCommand {
     /// The node gets a new ID. Any remaining data is moved aside.
     Rejoin {
         /// cluster.advertise address of any node of the cluster
-        #[arg(long, alias = "at", value_name = "HOST:PORT")]
+        #[arg(long, value_name = "HOST:PORT")]
         peer: String,
         /// File with a join token; needed only without certificates
         #[arg(long, value_name = "FILE")]

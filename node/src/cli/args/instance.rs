@@ -43,7 +43,6 @@ pub enum InstanceCommand {
     /// Update the addresses, credentials or network of an instance
     ///
     /// Options that you omit keep their values. Its streams reconnect.
-    #[command(alias = "change")]
     Update(Box<ChangeInstance>),
     /// Record that a broker was renamed, so that its queues resume
     RenameBroker(RenameBroker),
@@ -67,7 +66,6 @@ pub enum InstanceCommand {
         change: Change,
     },
     /// Delete an unused instance from Causeway; its data stays
-    #[command(alias = "remove")]
     Delete {
         /// Name of the instance
         name: String,
@@ -95,7 +93,7 @@ pub struct AddInstance {
     #[arg(long, value_enum, default_value_t = ServerProtocol::Remoting, hide_possible_values = true)]
     pub protocol: ServerProtocol,
     /// Name server for admin requests, if --name-server is a proxy (repeatable)
-    #[arg(long = "admin-name-server", alias = "administration", value_name = "HOST:PORT")]
+    #[arg(long = "admin-name-server", value_name = "HOST:PORT")]
     pub admin_name_servers: Vec<String>,
     /// RocketMQ cluster name, if the name servers serve several
     #[arg(long)]
@@ -176,7 +174,7 @@ pub struct ConnectionOptions {
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
     /// CA or broker certificates (PEM file on the node); enables TLS
-    #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub tls_ca_file: Option<String>,
     /// Client certificate chain for mutual TLS (PEM file on the node)
     #[arg(long, value_name = "FILE", requires_all = ["tls_key_file", "tls_ca_file"])]
@@ -204,10 +202,10 @@ pub struct ChangeInstance {
     #[arg(long = "name-server", value_name = "HOST:PORT")]
     pub name_servers: Vec<String>,
     /// Replace the admin name servers (repeatable)
-    #[arg(long = "admin-name-server", alias = "administration", value_name = "HOST:PORT")]
+    #[arg(long = "admin-name-server", value_name = "HOST:PORT")]
     pub admin_name_servers: Vec<String>,
     /// Send admin requests to --name-server again
-    #[arg(long, alias = "no-administration", conflicts_with = "admin_name_servers")]
+    #[arg(long, conflicts_with = "admin_name_servers")]
     pub no_admin_name_server: bool,
     /// RocketMQ cluster name, if the name servers serve several; '' clears it
     #[arg(long)]
@@ -238,7 +236,7 @@ pub struct ChangeInstance {
     #[arg(long, conflicts_with_all = ["access_key", "secret", "security_token"], value_name = "WHO")]
     pub credentials: Option<String>,
     /// CA or broker certificates (PEM file on the node); enables TLS
-    #[arg(long, alias = "tls-certificate-authority-file", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub tls_ca_file: Option<String>,
     /// Client certificate chain for mutual TLS (PEM file on the node)
     #[arg(long, value_name = "FILE")]

@@ -90,7 +90,6 @@ pub enum LinkCommand {
     ///
     /// The link stops syncing a group whose consumers commit at the standby, as after a trial run. Stop those consumers
     /// first. The group then continues where it stopped at the primary.
-    #[command(alias = "follow-group")]
     ResyncGroup {
         /// Name of the link
         name: String,
@@ -124,7 +123,6 @@ pub enum LinkCommand {
     /// Copy missing settings of topics and groups to the standby
     ///
     /// Changes that could harm applications are only listed, for you to make by hand.
-    #[command(alias = "align")]
     SyncSettings {
         /// Name of the link
         name: String,
@@ -249,7 +247,6 @@ pub enum LinkCommand {
     ///
     /// After a failover, replication from the old primary waits until you choose --copy or --skip. Decide before its
     /// retention deletes the messages.
-    #[command(alias = "divergence")]
     Stranded {
         /// Name of the link
         name: String,
@@ -257,7 +254,7 @@ pub enum LinkCommand {
         #[arg(long, conflicts_with = "drop")]
         copy: bool,
         /// Never copy them; they stay on the old primary
-        #[arg(long = "skip", alias = "drop")]
+        #[arg(long = "skip")]
         drop: bool,
         /// Options of every change.
         #[command(flatten)]
@@ -415,7 +412,7 @@ pub struct Consent {
 }
 
 impl Consent {
-    /// Parameters to append to a query. None without flags, because earlier releases refuse them.
+    /// Parameters to append to a query.
     #[must_use]
     pub fn query(self) -> String {
         let skipped = self.accept_skipped.map(|count| format!("&accept_skipped={count}")).unwrap_or_default();

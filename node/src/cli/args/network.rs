@@ -25,7 +25,6 @@ pub enum NetworkCommand {
     /// Update a network
     ///
     /// Options that you omit keep their values.
-    #[command(alias = "change")]
     Update {
         /// Name of the network
         name: String,
@@ -47,7 +46,6 @@ pub enum NetworkCommand {
         name: String,
     },
     /// Delete an unused network
-    #[command(alias = "remove")]
     Delete {
         /// Name of the network
         name: String,

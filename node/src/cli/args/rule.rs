@@ -24,7 +24,6 @@ pub enum RuleCommand {
 #[derive(Debug, Subcommand)]
 pub enum BusRuleCommand {
     /// Create a rule that selects events of a bus
-    #[command(alias = "add")]
     Create {
         /// Rule, as BUS/NAME
         name: String,
@@ -34,7 +33,6 @@ pub enum BusRuleCommand {
     /// Update a rule
     ///
     /// A new pattern applies to all events that its targets have not read yet.
-    #[command(alias = "change")]
     Update {
         /// Rule, as BUS/NAME
         name: String,

@@ -111,7 +111,6 @@ pub enum SiteCommand {
         followed: Followed,
     },
     /// List or copy messages stranded on the old primaries
-    #[command(alias = "divergence")]
     Stranded {
         /// Name of the site
         name: String,

@@ -43,7 +43,6 @@ pub enum StreamCommand {
         name: String,
     },
     /// Show each version of the rules, and the offsets from which it applies
-    #[command(alias = "history")]
     RuleHistory {
         /// Name of the stream
         name: String,
@@ -67,7 +66,6 @@ pub enum StreamCommand {
         whole: WholeOptions,
     },
     /// List dead letters and parked messages that could not be copied
-    #[command(alias = "failures")]
     DeadLetters {
         /// Name of the stream
         name: String,
@@ -77,7 +75,7 @@ pub enum StreamCommand {
         /// Name of the stream
         name: String,
         /// Discard entries that fail again; dead letters stay in their topic
-        #[arg(long = "discard-failing", alias = "give-up-failing")]
+        #[arg(long = "discard-failing")]
         give_up_failing: bool,
     },
     /// Stop copying source queues that no longer exist

@@ -13,7 +13,6 @@ use crate::cli::parse::{self, SecretArgument};
 #[derive(Debug, Subcommand)]
 pub enum TargetCommand {
     /// Create a target for a rule; it receives events from now on
-    #[command(alias = "add")]
     Create {
         /// Target, as BUS/RULE/ID
         name: String,
@@ -29,7 +28,6 @@ pub enum TargetCommand {
     /// Update a target and keep its position
     ///
     /// Options that you omit keep their values.
-    #[command(alias = "change")]
     Update {
         /// Target, as BUS/RULE/ID
         name: String,
@@ -39,7 +37,6 @@ pub enum TargetCommand {
     /// List targets with their state
     List,
     /// Delete a target; its backlog is not delivered
-    #[command(alias = "remove")]
     Delete {
         /// Target, as BUS/RULE/ID
         name: String,
@@ -143,7 +140,6 @@ pub struct TargetArguments {
 #[derive(Debug, Subcommand)]
 pub enum ConnectionCommand {
     /// Create a connection; targets use it with --set connection=NAME
-    #[command(alias = "add")]
     Create {
         /// Name of the connection
         name: String,
@@ -156,7 +152,6 @@ pub enum ConnectionCommand {
     /// Update a connection; its targets reconnect
     ///
     /// Options that you omit keep their values.
-    #[command(alias = "change")]
     Update {
         /// Name of the connection
         name: String,
@@ -183,7 +178,6 @@ pub enum DestinationCommand {
     /// Create an API destination
     ///
     /// Targets use it with --type destination --set destination=NAME.
-    #[command(alias = "add")]
     Create {
         /// Name of the destination
         name: String,
@@ -196,7 +190,6 @@ pub enum DestinationCommand {
     /// Update an API destination
     ///
     /// Options that you omit keep their values.
-    #[command(alias = "change")]
     Update {
         /// Name of the destination
         name: String,

@@ -13,7 +13,6 @@ pub enum UserCommand {
     /// List users
     List,
     /// Show the current user and their permissions
-    #[command(alias = "who")]
     Whoami,
     /// Create a user
     ///

@@ -77,12 +77,7 @@ fn read(path: &Path) -> Result<String, Failure> {
     {
         return Err(unreadable(&format_args!("a request has at most {MAXIMUM_REQUEST_BYTES} bytes")));
     }
-    let content = decode(&bytes);
-    if content.is_damaged {
-        Err(unreadable(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
-    } else {
-        Ok(content.text)
-    }
+    decode(&bytes).map(|text| text.to_string()).map_err(|error| unreadable(&error))
 }
 
 pub(super) fn list(session: &mut Session, arguments: &EventArguments) -> Result<Exit, Failure> {

@@ -15,8 +15,8 @@ use crate::cli::{yaml, yaml_faults};
 /// Maximum size of a file: enough for a few thousand streams.
 const MAXIMUM_BYTES: usize = 8 * MAXIMUM_BODY_BYTES;
 
-/// Maximum number of reported lines in an unknown encoding.
-const MOST_LINES: usize = 20;
+/// Number of faults after which no further document is read.
+const MOST_FAULTS: usize = 20;
 
 /// Deeper folders can only be a loop of links.
 const MAXIMUM_DEPTH: u8 = 16;
@@ -61,27 +61,16 @@ impl Declaration {
         if input.take(limit).read_to_end(&mut bytes)? > MAXIMUM_BYTES {
             return Ok(vec![format!("it is larger than {MAXIMUM_BYTES} bytes")]);
         }
-        let content = decode(&bytes);
-        let uncertain = content.uncertain_lines().into_iter().take(MOST_LINES);
-        let mut faults: Vec<String> = uncertain
-            .map(|line| format!("line {line}: it is neither UTF-8 nor UTF-16; save the file as UTF-8"))
-            .collect();
-        for (lines_before, text) in documents(&content.text) {
+        let (content, mut faults) = (decode(&bytes).map_err(std::io::Error::other)?, Vec::new());
+        for (lines_before, text) in documents(&content) {
             let Ok(declared) = yaml::from_str::<Self>(&text) else {
                 faults
                     .extend(yaml_faults::read::<Self>(&("\n".repeat(lines_before) + &text)).err().unwrap_or_default());
-                if faults.len() > MOST_LINES {
+                if faults.len() > MOST_FAULTS {
                     break;
                 }
                 continue;
             };
-            // Several lines of a text may look like comments.
-            if content.is_damaged
-                && faults.is_empty()
-                && serde_json::to_string(&declared).is_ok_and(|all| all.contains('\u{fffd}'))
-            {
-                faults.push("it is neither UTF-8 nor UTF-16; save the file as UTF-8".to_owned());
-            }
             self.add(Self {
                 sections: yaml::from_str::<BTreeMap<String, IgnoredAny>>(&text)
                     .unwrap_or_default()

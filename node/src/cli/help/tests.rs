@@ -57,18 +57,19 @@ fn arguments(example: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_example_is_accepted_and_uses_only_visible_names() {
-    let (mut program, commands) = (Arguments::command(), commands());
+fn every_example_is_accepted() {
+    let mut program = Arguments::command();
     for example in examples::all() {
         let line = arguments(&example.text);
         program.try_get_matches_from_mut(&line).unwrap_or_else(|error| panic!("{}: {error}", example.text));
-        let own = commands.iter().find(|(path, command)| !command.has_subcommands() && line[1..].starts_with(path));
-        let (_, command) = own.unwrap_or_else(|| panic!("{} uses an alias", example.text));
-        let flags =
-            Vec::from_iter(command.get_arguments().chain(program.get_arguments()).filter_map(|one| one.get_long()));
-        for flag in line.iter().filter_map(|word| word.strip_prefix("--")) {
-            assert!(flags.contains(&flag), "{} uses the alias --{flag}", example.text);
-        }
+    }
+}
+
+#[test]
+fn no_command_or_option_has_a_hidden_name() {
+    for (path, command) in commands() {
+        assert_eq!(command.get_all_aliases().next(), None, "{path:?}");
+        assert!(command.get_arguments().all(|argument| argument.get_all_aliases().is_none()), "{path:?}");
     }
 }
 
@@ -152,5 +153,4 @@ fn a_noun_without_a_verb_shows_its_groups_as_a_usage_error() {
     let (exit, out, err) = printed("causeway link", 100);
     assert_eq!((exit, out.as_str()), (Exit::Usage, ""));
     assert!(err.contains("\nSwitch over or fail over:\n  switchover "), "{err}");
-    assert!(!err.contains("divergence") && !err.contains("follow-group"), "{err}");
 }

@@ -75,7 +75,8 @@ pub(super) fn apply(session: &mut Session, file: &Path, followed: &Followed) -> 
     let (mut bytes, limit) = (Vec::new(), u64::try_from(MAXIMUM_BODY_BYTES).unwrap_or(u64::MAX));
     let read = File::open(file).and_then(|opened| opened.take(limit).read_to_end(&mut bytes));
     read.map_err(|error| unusable(format!("{} cannot be read: {error}", file.display())))?;
-    let plan: SitePlan = serde_json::from_str(&decode(&bytes).text).map_err(|error| {
+    let text = decode(&bytes).map_err(|error| unusable(format!("{} cannot be read: {error}", file.display())))?;
+    let plan: SitePlan = serde_json::from_str(&text).map_err(|error| {
         unusable(format!("{} is no plan that --save-plan wrote: {}", file.display(), reworded(&error)))
     })?;
     let request = format!("{}:apply{}", path(plan.site.as_str()), query(followed.change.dry_run));

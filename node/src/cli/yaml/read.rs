@@ -3,12 +3,11 @@
 use std::rc::Rc;
 use std::slice::Iter;
 
+use causeway_admin::yaml::Error;
+use causeway_admin::yaml::tree::{Content, Entry, Node};
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
 use serde_json::Value;
-
-use super::Error;
-use super::tree::{Content, Entry, Node};
 
 pub(super) struct Reader<'a> {
     pub(super) node: &'a Node,

@@ -168,7 +168,7 @@ impl Regions {
         self.at(lost).brokers.iter_mut().filter(|broker| !broker.is_started()).for_each(|broker| broker.start());
         self.at(lost).set_paused(false);
         node.wait_for("/v1/links/dr", "the end of the failover", TIMEOUT, |link| link["operation"].is_null());
-        succeeded(&node.command(&["link", "divergence", "dr", "--copy"]));
+        succeeded(&node.command(&["link", "stranded", "dr", "--copy"]));
     }
 
     pub fn cluster(&self, site: Site) -> &Cluster {

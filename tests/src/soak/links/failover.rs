@@ -97,11 +97,11 @@ pub fn run(condition: Condition, versions: (Version, Version), size: Size, progr
     let at_source = fixture.held(Site::Source);
     let only_source = fixture.compare(&at_source, &at_target).only_source;
     judge_lost(&mut part, &only_source, stated, asked);
-    let divergence = fixture.run(&["--output", "json", "link", "divergence", "dr"]);
+    let divergence = fixture.run(&["--output", "json", "link", "stranded", "dr"]);
     judge_divergence(&mut part, &only_source, &unselected(&at_source, condition), (&divergence, size.queues.into()));
 
     progress("copying messages that only the source had");
-    fixture.run(&["link", "divergence", "dr", "--copy"]);
+    fixture.run(&["link", "stranded", "dr", "--copy"]);
     fixture.wait_copied(progress);
     after.wait_silent();
     after.stop();
@@ -208,8 +208,8 @@ fn judge_divergence(part: &mut Part, lost: &[Message], unselected: &[Message], (
         }
     }
     wrong.extend(wanted.into_iter().map(|(key, alone)| format!("{key:?} reports nothing and has {alone:?}")));
-    part.promise("queues whose missing messages `link divergence` does not report", &wrong);
-    part.expect(answer["has_more"] == false, || "`link divergence` did not report everything at once".to_owned());
+    part.promise("queues whose missing messages `link stranded` does not report", &wrong);
+    part.expect(answer["has_more"] == false, || "`link stranded` did not report everything at once".to_owned());
 }
 
 #[cfg(test)]

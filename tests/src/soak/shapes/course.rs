@@ -115,7 +115,7 @@ pub(super) fn run(title: &str, settings: &ClusterSettings, load: Load, progress:
     course.bring_back();
     course.fixture.wait_link("the end of the failover", |link| link["operation"].is_null());
     course.expect_open("lost cluster back", Site::Target, false);
-    course.fixture.run(&["link", "divergence", "dr", "--copy"]);
+    course.fixture.run(&["link", "stranded", "dr", "--copy"]);
     course.settle("lost cluster back");
 
     producers.stop();
@@ -209,7 +209,7 @@ impl<'a> Course<'a> {
     /// Moves the groups at the target past copies whose originals are lost, as the guide says.
     fn follow_groups(&mut self) {
         for group in 0..self.fixture.size.groups {
-            self.fixture.run(&["link", "follow-group", "dr", &format!("group-{group}")]);
+            self.fixture.run(&["link", "resync-group", "dr", &format!("group-{group}")]);
         }
         sleep(self.fixture.size.steady);
         let groups = self.fixture.run(&["link", "groups", "dr"]);

@@ -37,7 +37,7 @@ fn a_link_between_proxies_moves_producers_and_consumers() {
         let (entrance, behind) = (cluster.entrance(), cluster.name_servers().remove(0));
         fixture.run(&[
             "instance",
-            "change",
+            "update",
             name,
             "--name-server",
             &entrance.name_servers[0],

@@ -89,7 +89,7 @@ fn a_data_directory_opens_and_its_streams_go_on_where_they_stopped() {
         (qd.join().unwrap(), ht.join().unwrap())
     });
     for (name, cluster) in [("qd", &qd), ("ht", &ht)] {
-        succeeded(&node.command(&["instance", "change", name, "--name-server", &cluster.name_servers()[0]]));
+        succeeded(&node.command(&["instance", "update", name, "--name-server", &cluster.name_servers()[0]]));
     }
     succeeded(&node.command(&["stream", "resume", "refunds"]));
     for (stream, topic) in STREAMS {

@@ -1,8 +1,8 @@
-//! Checks that everything the released builds understood goes on working: commands, configuration,
-//! requests, metrics, error codes, and the data that they wrote.
+//! Checks that the commands and the configuration of the previous release go on working, and the requests, metrics,
+//! error codes and data of every release.
 //!
 //! `tests/released` holds what those builds printed and stored; its README says how. A change that breaks one of these
-//! tests breaks somebody's scripts, dashboards or cluster: keep the old word as an alias.
+//! tests breaks somebody's scripts, dashboards or cluster.
 
 mod api;
 mod commands;

@@ -20,7 +20,7 @@ pub struct SelectionOptions {
     #[arg(long, value_name = "PATTERN", conflicts_with = "exclude_none")]
     pub exclude: Vec<Pattern>,
     /// Clear the list of excluded topics
-    #[arg(long = "no-exclude", alias = "exclude-none")]
+    #[arg(long = "no-exclude")]
     pub exclude_none: bool,
     /// Replicate the delayed messages of all topics before they are due
     ///

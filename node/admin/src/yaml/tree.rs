@@ -3,26 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
+use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 
 use super::Error;
 
 const MAXIMUM_DEPTH: usize = 100;
 
-/// Maximum size of a document with its aliases expanded, in bytes.
-const MAXIMUM_BYTES: usize = 64 * 1024 * 1024;
-
 /// Size that a node counts beside its text, in bytes.
 const NODE_BYTES: usize = 16;
 
-pub(super) struct Node {
-    pub(super) line: usize,
-    pub(super) content: Content,
+pub struct Node {
+    pub line: usize,
+    pub content: Content,
     depth: usize,
     bytes: usize,
 }
 
-pub(super) enum Content {
+pub enum Content {
     /// Without quotes. Empty if the value is left out.
     Plain(String),
     /// In quotes, as a block, or with the tag `!!str`.
@@ -32,10 +29,10 @@ pub(super) enum Content {
 }
 
 #[derive(Clone)]
-pub(super) struct Entry {
-    pub(super) key: Rc<str>,
-    pub(super) line: usize,
-    pub(super) value: Rc<Node>,
+pub struct Entry {
+    pub key: Rc<str>,
+    pub line: usize,
+    pub value: Rc<Node>,
 }
 
 impl Node {
@@ -54,18 +51,24 @@ impl Node {
     }
 
     /// The text of a scalar.
-    pub(super) fn text(&self) -> Option<&str> {
+    #[must_use]
+    pub fn text(&self) -> Option<&str> {
         if let Content::Plain(text) | Content::Text(text) = &self.content { Some(text) } else { None }
     }
 
     /// True for YAML's spellings of no value.
-    pub(super) fn is_null(&self) -> bool {
+    #[must_use]
+    pub fn is_null(&self) -> bool {
         matches!(&self.content, Content::Plain(text) if ["", "~", "null", "Null", "NULL"].contains(&text.as_str()))
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Rc<Node>, Error> {
-    let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), bytes: 0 };
+/// Parses one document. `alias_bytes` limits the expanded size of its aliases, and is reduced by that size.
+///
+/// # Errors
+/// The first fault.
+pub fn parse(text: &str, alias_bytes: &mut usize) -> Result<Rc<Node>, Error> {
+    let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), alias_bytes };
     let mut root = None;
     while let Some(node) = builder.next(0)? {
         // A separator at the beginning or the end of a file makes an empty document.
@@ -82,8 +85,8 @@ pub(super) fn parse(text: &str) -> Result<Rc<Node>, Error> {
 struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Rc<Node>>,
-    /// Expanded size of all aliases so far.
-    bytes: usize,
+    /// Size that further aliases may expand to.
+    alias_bytes: &'a mut usize,
 }
 
 impl Builder<'_> {
@@ -97,8 +100,8 @@ impl Builder<'_> {
                 Event::SequenceEnd { .. } | Event::MappingEnd { .. } => return Ok(None),
                 Event::Alias { anchor_id, .. } => {
                     let node = self.anchors.get(anchor_id).ok_or_else(too_large)?;
-                    self.bytes += node.bytes;
-                    let fits = self.bytes <= MAXIMUM_BYTES && depth + node.depth <= MAXIMUM_DEPTH;
+                    *self.alias_bytes = self.alias_bytes.checked_sub(node.bytes).ok_or_else(too_large)?;
+                    let fits = depth + node.depth <= MAXIMUM_DEPTH;
                     return if fits { Ok(Some(Rc::clone(node))) } else { Err(too_large()) };
                 }
                 _ if depth >= MAXIMUM_DEPTH => return Err(too_large()),

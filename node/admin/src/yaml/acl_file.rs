@@ -2,11 +2,8 @@
 //!
 //! A fault names its line and quotes nothing of it: after a typing error, a secret can be part of any key or value.
 
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use causeway_admin::http::body::MAXIMUM_BODY_BYTES;
 use causeway_api::acl_file::{AclAccount, AclFile, name_and_right};
 use causeway_api::instance::SecretText;
 use causeway_core::file_text::decode;
@@ -14,70 +11,62 @@ use zeroize::Zeroizing;
 
 use super::Error;
 use super::tree::{Content, Entry, Node, parse};
-use crate::cli::exit::Failure;
+use crate::http::body::MAXIMUM_BODY_BYTES;
 
-/// Maximum number of faults that are named for one file.
+/// Maximum number of faults that are named for one file, and of files that are named.
 const MOST_FAULTS: usize = 20;
 
 /// Brokers refuse shorter access keys and secrets.
 const SHORTEST_KEY: usize = 7;
 
-/// Reads the accounts of all files; none if there is no file. `-` is standard input.
+/// Maximum size of the aliases of all files when they are expanded, in bytes.
+const MAXIMUM_ALIAS_BYTES: usize = 8 * MAXIMUM_BODY_BYTES;
+
+/// Name of a file, and its bytes or the reason why they are missing.
+pub type NamedBytes = (String, Result<Zeroizing<Vec<u8>>, String>);
+
+/// Reads the accounts of all files.
 ///
 /// # Errors
-/// [`Failure`] with the faults of all files.
-pub(in crate::cli) fn read(paths: &[PathBuf]) -> Result<Option<AclFile>, Failure> {
-    let (mut reader, mut faults) = (Reader::default(), Vec::new());
-    for path in paths {
-        let found = bytes_of(path).map_or_else(|error| vec![error.to_string()], |bytes| reader.file(&bytes));
-        if !found.is_empty() {
-            faults.push(format!("the file of users {} cannot be read: {}", path.display(), found.join("; ")));
-        }
-    }
-    if faults.is_empty() {
-        Ok((!paths.is_empty()).then_some(reader.file))
-    } else {
-        Err(Failure::usage(faults.join("; ")))
-    }
+/// One message with the faults of all files.
+pub fn read(files: &[NamedBytes]) -> Result<AclFile, String> {
+    let mut reader = Reader::new();
+    let faults = files.iter().filter_map(|(name, bytes)| {
+        let found = bytes.as_ref().map_or_else(|why| vec![why.clone()], |bytes| reader.file(bytes));
+        (!found.is_empty()).then(|| format!("the file of users {name} cannot be read: {}", found.join("; ")))
+    });
+    let faults: Vec<String> = faults.take(MOST_FAULTS).collect();
+    if faults.is_empty() { Ok(reader.file) } else { Err(faults.join("; ")) }
 }
 
-fn bytes_of(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
-    let input: Box<dyn std::io::Read> =
-        if path == Path::new("-") { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(path)?) };
-    let mut bytes = Zeroizing::new(Vec::with_capacity(MAXIMUM_BODY_BYTES + 1));
-    if input.take(u64::try_from(MAXIMUM_BODY_BYTES + 1).unwrap_or(u64::MAX)).read_to_end(&mut bytes)?
-        > MAXIMUM_BODY_BYTES
-    {
-        return Err(std::io::Error::other(format!("it is larger than {MAXIMUM_BODY_BYTES} bytes")));
-    }
-    Ok(bytes)
-}
-
-#[derive(Default)]
 struct Reader {
     file: AclFile,
     faults: Vec<Error>,
+    alias_bytes: usize,
 }
 
 impl Reader {
+    fn new() -> Self {
+        Self { file: AclFile::default(), faults: Vec::new(), alias_bytes: MAXIMUM_ALIAS_BYTES }
+    }
+
     /// Adds a file, and returns its faults.
     fn file(&mut self, bytes: &[u8]) -> Vec<String> {
-        let content = decode(bytes);
-        for line in content.uncertain_lines() {
-            self.fault(line, "it is neither UTF-8 nor UTF-16; save the file as UTF-8");
-        }
-        match parse(&Zeroizing::new(content.text)) {
-            Ok(root) => self.root(&root),
-            Err(error) => {
-                self.fault(error.line, "this is not one YAML document; check indentation, quotes and repeated keys")
+        match decode(bytes).map(|text| parse(&text, &mut self.alias_bytes)) {
+            Ok(Ok(root)) => self.root(&root),
+            Ok(Err(error)) => {
+                self.fault(error.line, "this is not one YAML document; check indentation, quotes and repeated keys");
             }
+            Err(error) => return vec![error.to_string()],
         }
         self.faults.sort_by_key(|fault| fault.line);
-        self.faults.drain(..).take(MOST_FAULTS).map(|fault| fault.to_string()).collect()
+        self.faults.drain(..).map(|fault| fault.to_string()).collect()
     }
 
     fn fault(&mut self, line: usize, message: &str) {
-        self.faults.push(Error::new(line, message));
+        if self.faults.len() < MOST_FAULTS {
+            self.faults.push(Error::new(line, message));
+        }
     }
 
     fn root(&mut self, root: &Node) {
@@ -205,7 +194,7 @@ mod tests {
                         secretKey: 12345678\n  whiteRemoteAddress:\n  admin: no\n  topicPerms:\n  - orders = PUB|SUB\n";
 
     fn read(bytes: &[u8]) -> Result<AclFile, Vec<String>> {
-        let mut reader = Reader::default();
+        let mut reader = Reader::new();
         let faults = reader.file(bytes);
         if faults.is_empty() { Ok(reader.file) } else { Err(faults) }
     }
@@ -220,10 +209,20 @@ mod tests {
         );
         let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
         let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let gbk = [b"# \xd5\xcb\xba\xc5\n", FILE.split_once('\n').unwrap().1.as_bytes()].concat();
-        for bytes in [windows.into_bytes(), utf16, gbk] {
+        for bytes in [windows.into_bytes(), utf16] {
             assert_eq!(read(&bytes).as_ref(), Ok(&file));
         }
+        let gbk = [FILE.as_bytes(), b"# \xd5\xcb\xba\xc5\n"].concat();
+        assert!(read(&gbk).unwrap_err()[0].starts_with("line 11 is neither UTF-8"));
+    }
+
+    #[test]
+    fn the_aliases_of_all_files_share_one_limit() {
+        let text = format!("dataVersion: [&a {}{}]", "x".repeat(1024), ", *a".repeat(5_000));
+        let file = |name: &str| (name.to_owned(), Ok(text.clone().into_bytes().into()));
+        assert!(super::read(&[file("a.yml")]).is_ok());
+        let fault = super::read(&[file("a.yml"), file("b.yml")]).unwrap_err();
+        assert!(fault.starts_with("the file of users b.yml cannot be read: line 1"), "{fault}");
     }
 
     #[test]
