@@ -231,6 +231,7 @@ impl ProvenanceWriter {
 
     /// Appends the property value. The record has the last offset of `accounts_for`; the others were skipped. `passed`
     /// is the chain in the message's own provenance, empty if it was produced at the source, which is appended.
+    #[inline]
     pub fn write(
         &self,
         out: &mut Vec<u8>,
@@ -300,6 +301,7 @@ fn number<T: std::str::FromStr>(text: &str, name: &'static str) -> Result<T, Err
 
 const HEX_DIGITS: [u8; 16] = *b"0123456789abcdef";
 
+#[inline]
 fn hex_digit(value: u64) -> u8 {
     usize::try_from(value & 0xf).ok().and_then(|index| HEX_DIGITS.get(index)).copied().unwrap_or(b'0')
 }
@@ -310,6 +312,7 @@ fn push_hex(out: &mut Vec<u8>, value: u64) {
     }
 }
 
+#[inline]
 fn push_decimal(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }

@@ -52,7 +52,6 @@ impl Seal {
 
     /// Appends the property value.
     pub fn write(&self, out: &mut Vec<u8>) {
-        let hex = |value: u32| [28, 24, 20, 16, 12, 8, 4, 0].map(|shift| hex_digit(u64::from(value >> shift)));
         out.extend_from_slice(&hex(self.provenance));
         out.push(b';');
         match self.unique_key {
@@ -66,8 +65,46 @@ impl Seal {
     }
 }
 
+/// Formats the seals of a queue's copies. Those of a batch differ only in their checksums, so the rest is reused.
+#[derive(Debug, Default)]
+pub struct SealWriter {
+    /// The seal that was last written whole, with checksums of zero.
+    pattern: Option<Seal>,
+    value: Vec<u8>,
+}
+
+impl SealWriter {
+    #[inline]
+    pub fn set(&mut self, seal: Seal) {
+        let pattern = Some(Seal { provenance: 0, unique_key: seal.unique_key.map(|_| 0), ..seal });
+        if pattern == self.pattern
+            && let Some(key) = seal.unique_key
+            && let Some(checksums) = self.value.first_chunk_mut::<17>()
+        {
+            checksums[..8].copy_from_slice(&hex(seal.provenance));
+            checksums[9..].copy_from_slice(&hex(key));
+        } else {
+            self.pattern = pattern;
+            self.value.clear();
+            seal.write(&mut self.value);
+        }
+    }
+
+    /// Property value of the last seal.
+    #[must_use]
+    pub fn value(&self) -> &[u8] {
+        &self.value
+    }
+}
+
+#[inline]
+fn hex(value: u32) -> [u8; 8] {
+    [28, 24, 20, 16, 12, 8, 4, 0].map(|shift| hex_digit(u64::from(value >> shift)))
+}
+
 /// Checksum in a seal. Takes eight bytes at a time, because each copy needs two. Copies store it, so its definition
 /// must never change.
+#[inline]
 #[must_use]
 pub fn checksum(bytes: &[u8]) -> u32 {
     let mix = |state: u64, word: u64| (state.rotate_left(29) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -108,6 +145,18 @@ mod tests {
             let (seal, mut out) = (Seal { provenance, unique_key, born_timestamp, reconsume_times, doubts }, Vec::new());
             seal.write(&mut out);
             prop_assert_eq!(Seal::parse(&out), Some(seal));
+        }
+
+        #[test]
+        fn a_writer_keeps_nothing_wrong_of_earlier_seals(
+            seals in proptest::collection::vec((any::<(u32, Option<u32>)>(), 9..11_i64, 0..2_i32, 0..2_u8), 1..60),
+        ) {
+            let mut writer = SealWriter::default();
+            for ((provenance, unique_key), born_timestamp, reconsume_times, doubts) in seals {
+                let seal = Seal { provenance, unique_key, born_timestamp, reconsume_times, doubts };
+                writer.set(seal);
+                prop_assert_eq!(Seal::parse(writer.value()), Some(seal));
+            }
         }
     }
 }

@@ -11,7 +11,7 @@
 use bytes::{Bytes, BytesMut};
 use causeway_core::delayed::is_delay_topic;
 use causeway_core::ids::InstanceIdentity;
-use causeway_core::provenance::seal::{SEAL_PROPERTY, Seal, checksum};
+use causeway_core::provenance::seal::{SEAL_PROPERTY, Seal, SealWriter, checksum};
 use causeway_core::provenance::{
     HOP_PROPERTIES, ORIGINAL_PROPERTY, PROPERTY, ProvenanceWriter, SOURCE_BODY_PROPERTY, TOPICS_PROPERTY,
 };
@@ -56,7 +56,7 @@ pub(crate) struct PropertyWriter {
     without_topic: ProvenanceWriter,
     remembered: Remembered,
     provenance: Vec<u8>,
-    seal: Vec<u8>,
+    seal: SealWriter,
     original: Vec<u8>,
     /// Source offset after the last copy; none if unknown.
     after_last_copy: Option<i64>,
@@ -85,7 +85,7 @@ impl PropertyWriter {
             without_topic: stamp(""),
             remembered: Remembered::default(),
             provenance: Vec::new(),
-            seal: Vec::new(),
+            seal: SealWriter::default(),
             original: Vec::new(),
             after_last_copy: None,
             source_body: None,
@@ -186,7 +186,7 @@ impl PropertyWriter {
     pub(crate) fn expected_length(&self, record: &Record) -> usize {
         let body = self.source_body.as_ref().map_or(0, |body| body.len() + SOURCE_BODY_PROPERTY.len() + 2);
         let trace = if self.trace.is_some() { TRACE_BYTES } else { 0 };
-        let seal = if self.full.is_sealed() { SEAL_PROPERTY.len() + 2 + self.seal.len() } else { 0 };
+        let seal = if self.full.is_sealed() { SEAL_PROPERTY.len() + 2 + self.seal.value().len() } else { 0 };
         let own = PROPERTY.len() + 2 + seal + body + trace + self.of_broker.len();
         record.properties.len().saturating_add(self.provenance.len()).saturating_add(own)
     }
@@ -202,10 +202,13 @@ impl PropertyWriter {
         } else {
             own
         };
-        match self.trace {
+        let unique_key = match self.trace {
             None => properties::splice(&record.properties, own, &mut self.remembered, out),
-            Some(context) => self.splice_traced(record, own, context, out),
-        }
+            Some(context) => {
+                self.splice_traced(record, own, context, out);
+                record.property(UNIQUE_KEY)
+            }
+        };
         let (none, original): (&[InstanceIdentity], _) = (&[], || record.property(ORIGINAL_PROPERTY));
         let (passed, earlier) = match past {
             // What was removed from a copy says nothing about a message that was made of it.
@@ -227,7 +230,7 @@ impl PropertyWriter {
         properties::append_valid(PROPERTY, &self.provenance, out);
         // A seal of another cluster is renewed in any case, or its count of doubts would start again.
         if self.full.is_sealed() || (!matches!(past, Past::Unmarked) && record.property(SEAL_PROPERTY).is_some()) {
-            self.write_seal(record, past, out);
+            self.write_seal(record, unique_key, past, out);
         }
         if let Past::Copied(before) = past {
             add(TOPICS_PROPERTY, super::passed::topics(record, before).as_bytes(), out);
@@ -238,17 +241,15 @@ impl PropertyWriter {
     }
 
     /// Seals the provenance that was written last.
-    fn write_seal(&mut self, record: &Record, past: &Past<'_>, out: &mut BytesMut) {
-        let seal = Seal {
+    fn write_seal(&mut self, record: &Record, unique_key: Option<&[u8]>, past: &Past<'_>, out: &mut BytesMut) {
+        self.seal.set(Seal {
             provenance: checksum(&self.provenance),
-            unique_key: record.property(UNIQUE_KEY).map(checksum),
+            unique_key: unique_key.map(checksum),
             born_timestamp: self.shared_born.unwrap_or_else(|| past.born(record)),
             reconsume_times: record.reconsume_times,
             doubts: past.doubts(record),
-        };
-        self.seal.clear();
-        seal.write(&mut self.seal);
-        properties::append_valid(SEAL_PROPERTY, &self.seal, out);
+        });
+        properties::append_valid(SEAL_PROPERTY, self.seal.value(), out);
     }
 
     /// Keeps the light queues. Preserves the priority elsewhere: brokers would derive another queue from it.

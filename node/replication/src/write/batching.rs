@@ -290,7 +290,7 @@ impl Batcher {
                         Added::Next => self.close(before),
                     }
                 }
-                let growth = outgoing.encoded_len().saturating_sub(held);
+                let growth = judged.changed.as_ref().map_or(0, |changed| changed.encoded_len().saturating_sub(held));
                 (held, self.grown) = (held.saturating_add(growth), self.grown.saturating_add(growth));
                 self.open.traced.extend(onward.map(|onward| onward.at(self.open.messages)));
                 self.open.messages = self.open.messages.saturating_add(1);
@@ -408,7 +408,8 @@ fn add(
         reconsume_times: record.reconsume_times,
         born_timestamp: past.born(record),
     };
-    let needed = batch::encoded_len(record.body.len(), writer.expected_length(record));
+    let expected = writer.expected_length(record);
+    let needed = batch::encoded_len(record.body.len(), expected);
     let needs_own_send = !record.body.is_empty() && writer.needs_own_send(record);
     if let Some(shared) = shared {
         let differs = needs_own_send
@@ -428,7 +429,6 @@ fn add(
         let usual = if batch.is_empty() { limits.message_bytes } else { limits.batch_bytes };
         batch.set_limit(usual.min(limits.message_bytes));
         let pushed = if PropertyWriter::is_surely_short(record) {
-            let expected = writer.expected_length(record);
             batch.push_with(record.flag, &record.body, expected, |out| writer.write(record, past, out))
         } else {
             let properties = writer.checked(record, past).map_err(|error| error.to_string())?;

@@ -165,8 +165,8 @@ impl Batch {
 }
 
 fn put_at<const N: usize>(buffer: &mut [u8], position: usize, bytes: [u8; N]) {
-    for (place, byte) in buffer.iter_mut().skip(position).zip(bytes) {
-        *place = byte;
+    if let Some(place) = buffer.get_mut(position..).and_then(<[u8]>::first_chunk_mut) {
+        *place = bytes;
     }
 }
 

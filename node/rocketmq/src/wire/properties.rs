@@ -12,6 +12,8 @@ use memchr::memmem::Finder;
 pub use remembered::Remembered;
 pub use reserved::{Disposition, reserved};
 
+use crate::UNIQUE_KEY;
+
 pub mod remembered;
 mod reserved;
 
@@ -101,16 +103,27 @@ fn pair(entry: &[u8]) -> Option<(&[u8], &[u8])> {
 /// Appends the properties that the target may receive to `out`, in order and in one pass. Removes the properties listed
 /// by [`reserved`], those named in `private` (the caller's own of an earlier hop), and entries that no reader sees
 /// anyway. Removed values that must be kept are added to `remembered`. The appended text ends with \x02 or is empty.
-pub fn splice(properties: &[u8], private: &[&str], remembered: &mut Remembered, out: &mut BytesMut) {
+///
+/// Returns the unique key, which a second pass would have to find.
+pub fn splice<'a>(
+    properties: &'a [u8],
+    private: &[&str],
+    remembered: &mut Remembered,
+    out: &mut BytesMut,
+) -> Option<&'a [u8]> {
     out.reserve(properties.len().saturating_add(1));
     // Usually almost everything is kept, so copy whole stretches: from `kept` to the next removed property.
-    let (mut kept, mut position) = (0_usize, 0_usize);
+    let (mut kept, mut position, mut unique_key) = (0_usize, 0_usize, None);
     for entry in entries(properties) {
         let begin = position;
         position = position.saturating_add(entry.len()).saturating_add(1);
         let disposition = match pair(entry) {
             None => Disposition::Strip,
             Some((name, _)) if private.iter().any(|own| own.as_bytes() == name) => Disposition::Strip,
+            Some((name, value)) if name == UNIQUE_KEY.as_bytes() => {
+                unique_key = Some(value);
+                Disposition::Keep
+            }
             Some((name, value)) => {
                 let disposition = reserved(name, value);
                 if disposition == Disposition::StripAndRemember {
@@ -129,6 +142,7 @@ pub fn splice(properties: &[u8], private: &[&str], remembered: &mut Remembered, 
     if last.last().is_some_and(|byte| *byte != END) {
         out.put_u8(END);
     }
+    unique_key
 }
 
 /// Appends the properties whose name passes the test, unchanged and in order.
@@ -156,7 +170,8 @@ pub fn append(name: &str, value: &[u8], out: &mut BytesMut) -> Result<(), Error>
 }
 
 /// Like [`append`], for a name and a value that cannot be empty or contain a separator.
-#[inline]
+// With a constant name, three of the four copies become plain stores.
+#[inline(always)]
 pub fn append_valid(name: &str, value: &[u8], out: &mut BytesMut) {
     out.reserve(name.len().saturating_add(value.len()).saturating_add(2));
     out.extend_from_slice(name.as_bytes());
@@ -195,6 +210,15 @@ mod tests {
         }
         assert!(!Mark::new("nowhere").occurs_in(text));
         assert_eq!(iter(b"").count(), 0);
+    }
+
+    #[test]
+    fn a_splice_finds_the_unique_key_that_a_reader_finds() {
+        for text in [&b"a\x011\x02"[..], b"UNIQ_KEY\x01k", b"UNIQ_KEY\x01k\x02UNIQ_KEY\x01l\x02UNIQ_KEY\x01\x02"] {
+            let mut out = BytesMut::new();
+            let found = splice(text, &[], &mut Remembered::default(), &mut out);
+            assert_eq!((found, found), (get(text, UNIQUE_KEY), get(&out, UNIQUE_KEY)));
+        }
     }
 
     #[test]
