@@ -3,12 +3,14 @@
 mod line;
 mod run;
 
+use std::path::PathBuf;
+
 use causeway_tests::estate::QUEUES;
 use causeway_tests::measure::page::{processor, section};
 use causeway_tests::scenario::markdown::{Table, grouped};
 use clap::Args;
 
-use self::run::{Figures, Size, measure};
+use self::run::{Figures, Size, measure, measure_copying};
 use crate::arena::BODY;
 
 #[derive(Debug, Args)]
@@ -25,6 +27,9 @@ pub(super) struct Options {
     /// Seconds of each measurement with traffic; the one without takes twice as long
     #[arg(long, default_value_t = 30)]
     seconds: u64,
+    /// Binaries to compare with. Each takes its turn at the first number of topics, up to the traffic
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    other: Vec<PathBuf>,
     #[command(flatten)]
     regions: line::LineOptions,
 }
@@ -39,6 +44,9 @@ impl Options {
 pub(super) fn run(options: &Options) -> String {
     if !options.regions.line.is_empty() {
         return line::run(&options.regions, options.seconds);
+    }
+    if !options.other.is_empty() {
+        return compare(options);
     }
     let conditions = format!(
         "One default link between two clusters of one broker ({}). Each topic has {QUEUES} queues and a consumer group. \
@@ -60,13 +68,31 @@ pub(super) fn run(options: &Options) -> String {
     ] {
         let runs: Vec<Figures> =
             sizes.iter().map(|topics| measure(Size { topics: *topics, is_stubbed }, options)).collect();
-        let Some(first) = runs.first() else { continue };
-        let heads: Vec<String> = sizes.iter().map(|topics| format!("{} topics", grouped(*topics))).collect();
-        let mut table = Table::new(&Vec::from_iter([""].into_iter().chain(heads.iter().map(String::as_str))));
-        for (row, (name, _)) in first.iter().enumerate() {
-            table.row(&Vec::from_iter([name].into_iter().chain(runs.iter().map(|run| &run[row].1)).cloned()));
+        if !runs.is_empty() {
+            let heads: Vec<String> = sizes.iter().map(|topics| format!("{} topics", grouped(*topics))).collect();
+            out += &format!("{title}\n\n{}\n", table(&heads, &runs));
         }
-        out += &format!("{title}\n\n{}\n", table.text());
     }
     out
+}
+
+fn compare(options: &Options) -> String {
+    let topics = *options.topics.first().expect("--topics names a number");
+    let others = options.other.iter().map(|path| {
+        let binary = path.canonicalize().unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        (path.file_name().unwrap_or_default().display().to_string(), Some(binary))
+    });
+    let (heads, binaries): (Vec<_>, Vec<_>) = others.chain([("this build".to_owned(), None)]).unzip();
+    let runs = Vec::from_iter(binaries.into_iter().map(|binary| measure_copying(topics, binary, options)));
+    let conditions = format!("{} topics; the builds take turns ({}).", grouped(topics), processor());
+    section("Against other builds", &conditions) + &table(&heads, &runs)
+}
+
+/// A column for each run.
+fn table(heads: &[String], runs: &[Figures]) -> String {
+    let mut table = Table::new(&Vec::from_iter([""].into_iter().chain(heads.iter().map(String::as_str))));
+    for (row, (name, _)) in runs[0].iter().enumerate() {
+        table.row(&Vec::from_iter([name].into_iter().chain(runs.iter().map(|run| &run[row].1)).cloned()));
+    }
+    table.text().to_owned()
 }

@@ -1,5 +1,6 @@
 //! Measures one size of an estate, from the creation of its link to a failover.
 
+use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -68,19 +69,22 @@ struct Run {
     figures: Figures,
 }
 
-pub(super) fn measure(Size { topics, is_stubbed }: Size, options: &Options) -> Figures {
-    let start = || match is_stubbed {
-        true => Broker::Stub(StubBroker::start()),
-        false => Broker::Apache(Box::new(Cluster::start(ClusterSettings::new(Version::V5_5_0)))),
-    };
-    let (brokers, folder) = (vec![start(), start()], tempfile::tempdir().expect("a temporary folder"));
-    let members =
-        Members::found(folder.path(), &vec!["target"; if is_stubbed { 3 } else { 1 }], &NodeSettings::default());
-    members.any().register("source", &brokers[0].access());
-    members.any().register("target", &brokers[1].access());
-    let (estate, target) = (Estate::create(&brokers[0].address(), (topics, QUEUES), BODY), brokers[1].address());
-    let mut run = Run { members, brokers, target, estate, figures: Figures::new() };
-    if !is_stubbed {
+/// The creation of the link, and its cost without and with traffic. `binary` is that of the node; none for this tree's.
+pub(super) fn measure_copying(topics: u64, binary: Option<PathBuf>, options: &Options) -> Figures {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let settings = NodeSettings { binary, ..NodeSettings::default() };
+    let mut run = Run::start(Size { topics, is_stubbed: false }, folder.path(), &settings);
+    run.estate.send(run.estate.queues(), None);
+    run.estate.consume_from(0);
+    run.create();
+    run.steady(options);
+    run.figures
+}
+
+pub(super) fn measure(size: Size, options: &Options) -> Figures {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut run = Run::start(size, folder.path(), &NodeSettings::default());
+    if !size.is_stubbed {
         run.without_a_link(options);
     }
     run.create();
@@ -92,6 +96,19 @@ pub(super) fn measure(Size { topics, is_stubbed }: Size, options: &Options) -> F
 }
 
 impl Run {
+    fn start(Size { topics, is_stubbed }: Size, folder: &Path, settings: &NodeSettings) -> Self {
+        let start = || match is_stubbed {
+            true => Broker::Stub(StubBroker::start()),
+            false => Broker::Apache(Box::new(Cluster::start(ClusterSettings::new(Version::V5_5_0)))),
+        };
+        let brokers = vec![start(), start()];
+        let members = Members::found(folder, &vec!["target"; if is_stubbed { 3 } else { 1 }], settings);
+        members.any().register("source", &brokers[0].access());
+        members.any().register("target", &brokers[1].access());
+        let (estate, target) = (Estate::create(&brokers[0].address(), (topics, QUEUES), BODY), brokers[1].address());
+        Self { members, brokers, target, estate, figures: Figures::new() }
+    }
+
     fn without_a_link(&mut self, &Options { rate, seconds, .. }: &Options) {
         create_topics(&self.target, [FLOOR.to_owned()], QUEUES);
         let copier = floor::follow(&self.estate, &self.brokers[0].address(), (&self.target, FLOOR), rate * seconds);
