@@ -271,11 +271,6 @@ impl AppState {
         (!has_ended).then_some(who)
     }
 
-    /// Rejects a command version that the cluster does not use yet.
-    pub(super) fn check_version(&self, needed: u16) -> Result<(), Error> {
-        expect_version(&self.context.cluster.view(), needed)
-    }
-
     /// Proposes a user's change together with its audit record. Returns a refusal as an error.
     pub(super) async fn change(&self, who: &Identity, command: Command) -> Result<Outcome, Error> {
         quota::check(who, &self.context.cluster.view(), &command)?;

@@ -41,9 +41,6 @@ use crate::state::AppState;
 /// Valid lifetimes of temporary credentials, in seconds.
 const SESSION_SECONDS: RangeInclusive<u64> = 900..=43_200;
 
-/// First version of the command set whose nodes limit credentials to topics.
-const TOPICS_SINCE: u16 = 6;
-
 /// Default lifetime of temporary credentials, in seconds.
 const USUAL_SESSION_SECONDS: u64 = 3_600;
 
@@ -96,9 +93,6 @@ async fn assume(site: Data<AppState>, identity: Identity, request: HttpRequest, 
     let made_with = made_with.ok_or_else(|| {
         Error::Forbidden("temporary credentials are made with a token, and this request came without one".to_owned())
     })?;
-    if !topics.is_empty() {
-        site.check_version(TOPICS_SINCE)?;
-    }
     let milliseconds = i64::try_from(seconds.saturating_mul(1_000)).unwrap_or(i64::MAX);
     let (id, secret) = draw_key("STS.")?;
     let session = Session {

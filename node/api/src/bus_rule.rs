@@ -79,6 +79,14 @@ pub struct TargetSettings {
     /// At most so many events a second; no limit when left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_per_second: Option<u32>,
+    /// `false` gives up the order of keys above a concurrency of 1, unless there is `order_by`. Left out: unchanged,
+    /// and `true` for a new target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeps_order: Option<bool>,
+    /// `false` makes the ids of messages and documents from an event's id alone, without its source. Left out:
+    /// unchanged, and `true` for a new target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keyed_by_source: Option<bool>,
 }
 
 impl TargetSettings {
@@ -95,6 +103,19 @@ impl TargetSettings {
             dead_letters: None,
             concurrency: one(),
             events_per_second: None,
+            keeps_order: None,
+            keyed_by_source: None,
+        }
+    }
+
+    /// The settings after a change from `before`. `keeps_order` and `keyed_by_source` are left out unless they are off.
+    #[must_use]
+    pub fn replacing(&self, before: Option<&Self>) -> Self {
+        let off = |of: fn(&Self) -> Option<bool>| of(self).or(before.and_then(of)).filter(|is_on| !is_on);
+        Self {
+            keeps_order: off(|target| target.keeps_order).filter(|_| self.concurrency > 1),
+            keyed_by_source: off(|target| target.keyed_by_source),
+            ..self.clone()
         }
     }
 

@@ -36,7 +36,7 @@ pub use causeway_targets::parameters::{Fault, Missing};
 pub use self::event_stream::shown_event_stream;
 pub use self::parameters::{has_url, secrets_in_clear, shown_parameters};
 pub use self::rule::{MAXIMUM_CONCURRENCY, shown_rule, shown_target};
-pub use self::source::{OPTIONS_SINCE, shown_source};
+pub use self::source::shown_source;
 
 const MAXIMUM_DESCRIPTION: usize = 1_024;
 const MAXIMUM_QUEUES: u32 = 64;
@@ -75,13 +75,6 @@ impl<'a> Checker<'a> {
             if !self.faults.iter().take(before).any(|known| known.parameter == field) {
                 self.faults.push(Fault { parameter: field, ..fault });
             }
-        }
-    }
-
-    /// Refuses a setting that not all nodes may know.
-    fn expect_since(&mut self, field: &str, version: u16) {
-        if self.view.cluster_version < version {
-            self.add(ErrorCode::NodeTooOld, field, "nodes of the previous release do not know it: upgrade all nodes, then run `causeway cluster finish-upgrade`");
         }
     }
 

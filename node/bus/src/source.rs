@@ -275,11 +275,9 @@ async fn store(
             Some(NotWritten::Refused(why)) => {
                 let why = format!("the bus refuses the event: {why}");
                 let Some(event) = events.first_mut() else { break };
-                // A node of an earlier release would deliver it.
-                let may_shrink = event.refused.is_none() && writer.buses.view().buses_follow_links();
                 *event = event
                     .without_body(&why)
-                    .filter(|_| may_shrink)
+                    .filter(|_| event.refused.is_none())
                     .ok_or_else(|| stop_at(run, lane, offset, Some(event.id.clone()), &why))?;
             }
         }

@@ -77,8 +77,6 @@ pub(crate) struct WriteOptions {
     pub(crate) queues: u32,
     /// Also uses closed queues, so that each key keeps its queue while a link closes or opens broker after broker.
     pub(crate) to_closed: bool,
-    /// Compresses a message that brokers would refuse for its size.
-    pub(crate) compresses: bool,
 }
 
 /// Messages of one caller for one queue, encoded as a batch.
@@ -170,7 +168,7 @@ impl Topics {
 
     /// Stores messages, and returns a result for each. After a failure, no later message of that queue is sent.
     pub(crate) async fn write(&self, topic: &Endpoint, options: WriteOptions, messages: &[Message]) -> Vec<Sent> {
-        let WriteOptions { queues, to_closed, compresses } = options;
+        let WriteOptions { queues, to_closed } = options;
         let writable = async {
             let purpose = if to_closed { Purpose::LinkTarget } else { Purpose::Target };
             let client = self.instances.connect(&topic.instance, purpose).await?;
@@ -200,7 +198,7 @@ impl Topics {
         }
         let mut sends = Vec::with_capacity(by_queue.len());
         for (queue, messages) in by_queue.iter().filter_map(|(index, messages)| Some((queues.get(*index)?, messages))) {
-            sends.push(self.write_in_order(&client, &topic.instance, queue, messages, compresses));
+            sends.push(self.write_in_order(&client, &topic.instance, queue, messages));
         }
         let mut results: Vec<(usize, Sent)> = join_all(sends).await.into_iter().flatten().collect();
         if results
@@ -220,14 +218,10 @@ impl Topics {
         instance: &Name,
         queue: &Queue,
         mut rest: &[(usize, &Message)],
-        compresses: bool,
     ) -> Vec<(usize, Sent)> {
         let (mut results, mut limit) = (Vec::with_capacity(rest.len()), BATCH_BYTES);
         while !rest.is_empty() {
-            let large = rest
-                .first()
-                .map(|(_, message)| *message)
-                .filter(|message| compresses && message.body.len() > LARGE_BYTES);
+            let large = rest.first().map(|(_, message)| *message).filter(|message| message.body.len() > LARGE_BYTES);
             let ((count, encoded), sys_flag) = match compressed(large).await {
                 Some(message) => (encode([&message].into_iter(), limit), COMPRESSED),
                 None => (encode(rest.iter().map(|(_, message)| *message), limit), 0),

@@ -9,8 +9,6 @@ use causeway_rules::transform::{Expression, FieldSpecification};
 use causeway_targets::event::{ENCODING_SUFFIX, PADDING_SUFFIX};
 use serde_json::Value;
 
-use crate::settings::OPTIONS_SINCE;
-
 /// Members of `data` in the event of a Kafka record.
 const OF_RECORDS: [&str; 8] = ["topic", "partition", "offset", "timestamp", "clusterId", "headers", "key", "value"];
 
@@ -18,19 +16,6 @@ const NO_NETWORK: &str = "VpcId has no effect: nodes connect from their own netw
 
 /// The annotation in which the EventBridge API keeps what was sent.
 pub const ANNOTATION: &str = "eventbridge";
-/// Its member with the version of the cluster that has stored it.
-pub const VERSION: &str = "Version";
-/// Fields that earlier releases have stored and ignored.
-const IGNORED_BEFORE: [&str; 8] = [
-    "ValueDataType",
-    "CompressionType",
-    "Timeout",
-    "MaximumTasks",
-    "CountBasedWindow",
-    "TimeBasedWindow",
-    "MaximumRetryAttempts",
-    "MaximumEventAgeInSeconds",
-];
 
 /// One sentence for each.
 #[must_use]
@@ -40,12 +25,7 @@ pub fn of(object: &Object) -> Vec<String> {
         Object::Stream(stream) => {
             let sent: Value = read(stream.about.annotations.get(ANNOTATION)).unwrap_or_default();
             let of_source = sent.get("Source").and_then(|sent| source_network(stream.source.origin()?, sent));
-            absent_fields(stream)
-                .into_iter()
-                .chain(of_source)
-                .chain(network(&stream.target))
-                .chain(ignored(&sent))
-                .collect()
+            absent_fields(stream).into_iter().chain(of_source).chain(network(&stream.target)).collect()
         }
         Object::Source(source) => {
             Vec::from_iter(read(source.annotation.as_ref()).and_then(|sent| source_network(&source.origin, &sent)))
@@ -74,12 +54,6 @@ fn has(sent: &Value, field: &str) -> bool {
     let is_set = |value: &Value| !value.is_null() && value != "" && value != 0;
     let mut members = sent.as_object().into_iter().flatten();
     members.any(|(name, value)| name == field && is_set(value) || has(value, field))
-}
-
-fn ignored(sent: &Value) -> impl Iterator<Item = String> {
-    let is_old = sent.get(VERSION).and_then(Value::as_u64) < Some(OPTIONS_SINCE.into());
-    let fields = IGNORED_BEFORE.into_iter().filter(move |field| is_old && has(sent, field));
-    fields.map(|field| format!("{field} has no effect until UpdateEventStreaming sends it again"))
 }
 
 fn source_network(origin: &Origin, sent: &Value) -> Option<String> {
@@ -127,21 +101,5 @@ fn why_absent(origin: &Origin, path: &[Step]) -> Option<String> {
             Some(format!("{}: no record has this; below data are {}", PathText(path), OF_RECORDS.join(", ")))
         }
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn fields_of_an_earlier_release_are_named_until_they_are_sent_again() {
-        let mut sent = json!({ "RunOptions": { "MaximumTasks": 0, "BatchWindow": { "CountBasedWindow": 9 } } });
-        let found = Vec::from_iter(ignored(&sent));
-        assert!(matches!(&*found, [only] if only.starts_with("CountBasedWindow ")), "{found:?}");
-        sent[VERSION] = json!(8);
-        assert_eq!(ignored(&sent).count(), 0);
     }
 }

@@ -82,7 +82,7 @@ pub async fn keep<P: Proposer + Sync>(proposer: P, context: Context) {
     let (proposer, context) = (&proposer, &context);
     let links = || {
         let view = proposer.view();
-        let runs = |link: &&Link| view.has_deadlines() && link.desired == DesiredState::Running;
+        let runs = |link: &&Link| link.desired == DesiredState::Running;
         view.links.values().filter(runs).map(|link| link.id).collect()
     };
     let round = |id: LinkId, mut memory: Memory| async move {

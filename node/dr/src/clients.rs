@@ -154,8 +154,7 @@ fn follows(context: &Context, view: &State, link: &Link, members: &[&Member]) ->
             .filter_map(|report| report.followers.as_ref())
             .filter(|list| serves(view, &list.instance, link))
     };
-    let is_whole = view.nodes.keys().all(|id| reports.get(id).is_some_and(|report| report.reports_followers))
-        && !lists().any(|list| list.has_more);
+    let is_whole = view.nodes.keys().all(|id| reports.contains_key(id)) && !lists().any(|list| list.has_more);
     // Nodes serve neither renamed topics nor the routes of proxies.
     let is_served = link.spec.direction == Direction::OneWay
         && view

@@ -72,7 +72,7 @@ pub async fn keep<P: Proposer + Sync>(proposer: P, context: Context) {
     let (proposer, context) = (&proposer, &context);
     let links = || {
         let view = proposer.view();
-        let moves = |link: &&Link| view.has_deadlines() && link.spec.direction == Direction::OneWay;
+        let moves = |link: &&Link| link.spec.direction == Direction::OneWay;
         view.links.values().filter(moves).map(|link| link.id).collect()
     };
     let round = |id: LinkId, mut memory: Memory| async move {

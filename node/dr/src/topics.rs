@@ -121,8 +121,7 @@ fn of_others(view: &State, link: &LinkSpec, target: &Name) -> BTreeSet<String> {
     let ends = others.flat_map(|stream| [Some(&stream.spec.target), stream.link.as_ref().map(|_| &stream.spec.source)]);
     let here = ends.flatten().filter(|end| instances.contains(&end.instance));
     // A bus that was created there after the move belongs to the link, like any new topic.
-    let moved_at =
-        view.links.get(&link.name).and_then(|link| link.both_ways_since).filter(|_| view.buses_follow_links());
+    let moved_at = view.links.get(&link.name).and_then(|link| link.both_ways_since);
     let is_new = |object: &Object| moved_at.is_some() && view.catalog.created_at(&object.id()) > moved_at;
     let mut of_buses = bus_topics::at(view, target);
     for object in view.catalog.objects().filter(is_new) {

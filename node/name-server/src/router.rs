@@ -92,7 +92,7 @@ impl Request<'_> {
     fn is_half_open(&self, part: &Part, told: &Told) -> bool {
         let link = self.link;
         let is_switching = link.operation.as_ref().is_some_and(|operation| operation.kind == OperationKind::Switchover);
-        let is_opening = phase(link) == Phase::Opening || link.unopened().is_some() || !self.view.has_deadlines();
+        let is_opening = phase(link) == Phase::Opening || link.unopened().is_some();
         let limit = if is_opening { SETTLING_MILLISECONDS } else { LATE_ROUTE_MILLISECONDS };
         let is_recent = link.copies_both_ways() && clock::now().0.abs_diff(link.changed_at.0) < limit;
         let is_closed = part.route.brokers.iter().any(|entry| !entry.permission.is_writable());

@@ -363,24 +363,19 @@ fn known(cell: &AtomicI64) -> Option<i64> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionFigures {
     /// Start time of the counters, by the clock of the counting node. If it changes, the counters have started again.
-    #[serde(default)]
     pub counts_since: Timestamp,
     /// Path of the last response of the source; none before the first one.
-    #[serde(default)]
     pub read_path: Option<ReadPath>,
     /// Epoch of the current ownership.
     pub epoch: Epoch,
     /// True if a run is active.
     pub runs: bool,
     /// True if it has no run, and its queue is checked now and then.
-    #[serde(default)]
     pub dormant: bool,
     pub condition: Condition,
     /// True if copying continues despite the condition, slower than it could.
-    #[serde(default)]
     pub slow: bool,
     /// Time of the next attempt of a failed request.
-    #[serde(default)]
     pub retry_at: Option<Timestamp>,
     /// Messages read from the source.
     pub read_messages: u64,
@@ -401,12 +396,10 @@ pub struct PartitionFigures {
     /// Late copies of a dead owner found at the target.
     pub zombie_writes: u64,
     /// Messages that the target may have twice.
-    #[serde(default)]
     pub possible_duplicates: u64,
     /// Bytes read ahead and not yet acknowledged.
     pub in_flight_bytes: u64,
     /// Pauses while reading history.
-    #[serde(default)]
     pub rests: RestFigures,
     /// Next source offset to read.
     pub source_next: Option<i64>,
@@ -418,14 +411,12 @@ pub struct PartitionFigures {
     /// Store timestamp (ms) of the newest source message that is durable at the target.
     pub newest_store_timestamp: Option<i64>,
     /// Time by which the clock of the source's broker is ahead of the node's, in ms; negative if it is behind.
-    #[serde(default)]
     pub source_clock_ahead: i64,
     /// Last time at which everything at the source was known to be durable at the target.
     pub caught_up_at: Option<Timestamp>,
     /// Time of the last committed checkpoint.
     pub checkpoint_at: Option<Timestamp>,
     /// Results of verifying its copies.
-    #[serde(default)]
     pub verified: Verified,
 }
 

@@ -63,32 +63,22 @@ pub trait Topics {
     fn open(&self, topic: &Endpoint, queue: &QueueId) -> impl Future<Output = Result<Self::Queue, RequestError>>;
 
     /// The readable queues of a topic, if it can have others than those of its partitions.
-    fn queues(&self, _topic: &Endpoint) -> impl Future<Output = Result<Vec<QueueId>, RequestError>> {
-        std::future::ready(Ok(Vec::new()))
-    }
+    fn queues(&self, topic: &Endpoint) -> impl Future<Output = Result<Vec<QueueId>, RequestError>>;
 
     /// True if the queue's broker has the topic with fewer read queues.
-    fn is_removed(&self, _queue: &Self::Queue) -> impl Future<Output = bool> {
-        std::future::ready(false)
-    }
+    fn is_removed(&self, queue: &Self::Queue) -> impl Future<Output = bool>;
 
     /// Milliseconds by which the clock of a queue's broker is ahead of the cluster's.
     fn clock_ahead(&self, queue: &Self::Queue) -> impl Future<Output = i64>;
 
     /// Store time of the oldest message of a queue's broker, if that is known to have deleted older ones.
-    fn retained_since(&self, _queue: &Self::Queue) -> impl Future<Output = Result<Option<i64>, RequestError>> {
-        std::future::ready(Ok(None))
-    }
+    fn retained_since(&self, queue: &Self::Queue) -> impl Future<Output = Result<Option<i64>, RequestError>>;
 
     /// The messages whose open dead letters a stream has taken over. To try them again would store them twice.
-    fn failed(&self, _view: &State, _stream: &Stream) -> impl Future<Output = Vec<Failed>> {
-        std::future::ready(Vec::new())
-    }
+    fn failed(&self, view: &State, stream: &Stream) -> impl Future<Output = Vec<Failed>>;
 
     /// Offset of the slowest consumer group in a queue, if it is to get messages that the other instance has deleted.
-    fn needed_from(&self, _topic: &Endpoint, _queue: &QueueId) -> Option<i64> {
-        None
-    }
+    fn needed_from(&self, topic: &Endpoint, queue: &QueueId) -> Option<i64>;
 }
 
 /// Streams of other links that must have caught up before a topic is compared. Otherwise they could bring a message to
@@ -144,7 +134,7 @@ pub async fn compare<T: Topics>(
 ) -> Result<Vec<ComparedStream>, RequestError> {
     let mut queues = compared_queues(view, pair);
     // Earlier streams and other links may have copied into further queues.
-    for Stream { spec, .. } in pair.iter().filter(|_| view.has_deadlines()) {
+    for Stream { spec, .. } in pair {
         queues.extend(topics.queues(&spec.target).await?.into_iter().map(|queue| (&spec.target, queue)));
     }
     let is_unread = |topic: &Endpoint, queue: &QueueId| {

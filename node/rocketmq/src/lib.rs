@@ -43,7 +43,7 @@ pub use budget::{Budget, RequestKind, Requests};
 pub use client::Client;
 pub use client::access::{AccessEntry, AccessPolicy, BrokerUser, Password};
 pub use client::accounts::{Account, Accounts, ListedAccounts};
-pub use client::broker::{BrokerLimits, BrokerRuntime, BrokerSettings};
+pub use client::broker::{BrokerLimits, BrokerRuntime, BrokerSettings, TIMERS};
 pub use client::clock::ClockDifference;
 pub use client::cold_reads::ColdReadLimit;
 pub use client::connected::{Connected, ConnectedGroup, INNER_PRODUCER};

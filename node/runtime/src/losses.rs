@@ -228,9 +228,7 @@ pub(crate) async fn expect_whole_target<P: Proposer>(
 ) -> Result<(), RequestError> {
     let at = &stream.spec.target.instance;
     // A switchover has just read the old primary to its end.
-    let is_standby = |link: &Link| {
-        link.is_closed(at) && view.links_cooperate() && (link.undecided || link.extensions.lost_at.is_some())
-    };
+    let is_standby = |link: &Link| link.is_closed(at) && (link.undecided || link.extensions.lost_at.is_some());
     let Some(opposite) = view.opposite_of(stream).filter(|_| view.link_of_stream(stream).is_some_and(is_standby))
     else {
         return Ok(());

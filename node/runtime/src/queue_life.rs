@@ -154,17 +154,9 @@ pub async fn note<P: Proposer>(
         return Ok(());
     }
     let changes: Vec<String> = queues.iter().map(|change| format!("{} {:?}", change.partition, change.phase)).collect();
-    let command = Command::NoteQueues { queues };
-    if command.since() > view.cluster_version {
-        tracing::warn!(
-            code = %ErrorCode::NodeTooOld, stream = %stream.spec.name, ?changes,
-            "source queues changed; they count as open until `causeway cluster finish-upgrade`"
-        );
-        return Ok(());
-    }
     tracing::info!(stream = %stream.spec.name, ?changes, "source queues changed");
     // Another node may have been faster. Its changes are as good.
-    proposer.propose(command).await.map(drop).map_err(|error| {
+    proposer.propose(Command::NoteQueues { queues }).await.map(drop).map_err(|error| {
         let why = format!("the state of its source queues could not be committed: {error}");
         RequestError::new(ErrorCode::Unavailable, why)
     })

@@ -72,7 +72,7 @@ fn a_report_has_only_what_changed_and_yet_the_other_node_shows_everything() {
         let (mut writer, other, mut known) =
             (ReportWriter::new(1 << 40), Arc::new(StatusBoard::default()).overview(), 0);
         let mut report = |writer: &mut ReportWriter| {
-            let report = Report::decode(&writer.write(NodeReport::default(), &board, Some(known))).unwrap();
+            let report = Report::decode(&writer.write(NodeReport::default(), &board, known)).unwrap();
             let sent = report.partitions.len();
             known = report.version;
             other.take_report(NodeId(1), report).unwrap();
@@ -83,7 +83,7 @@ fn a_report_has_only_what_changed_and_yet_the_other_node_shows_everything() {
         assert_eq!(report(&mut writer), all);
         (0..).zip(board.gauges(|_| true)).for_each(|(at, (_, gauge))| gauge.set_caught_up(Timestamp(at)));
         board.gauge(&last).unwrap().set_durable(7, None);
-        let _lost = writer.write(NodeReport::default(), &board, Some(0));
+        let _lost = writer.write(NodeReport::default(), &board, 0);
         assert_eq!([report(&mut writer), report(&mut writer)], [1, 0]);
         board.remove(&last);
         assert_eq!(report(&mut writer), all - 1);

@@ -168,7 +168,7 @@ mod tests {
     fn figures(term: u64) -> Vec<u8> {
         let mut node = NodeReport::default();
         node.figures.term = term;
-        ReportWriter::new(1).write(node, &StatusBoard::default(), None)
+        ReportWriter::new(1).write(node, &StatusBoard::default(), 0)
     }
 
     fn boards() -> (Arc<StatusBoard>, Arc<NodeBoard>) {

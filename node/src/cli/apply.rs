@@ -26,7 +26,7 @@ use crate::cli::args::Format;
 use crate::cli::args::apply::{ApplyArguments, ComparedFile};
 use crate::cli::audit::listed;
 use crate::cli::bus::Noun;
-use crate::cli::bus_files::{PresentBuses, masked_settings, with_tolerances};
+use crate::cli::bus_files::{PresentBuses, in_effect, masked_settings};
 use crate::cli::declaration::{Declaration, Present};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::http::segment;
@@ -367,8 +367,9 @@ fn bus_steps(session: &Session, declared: &Declaration) -> Result<Vec<Step>, Fai
         let (kind, now, shown) = (Kind::OfBus(noun), present.find(noun, &name), masked_settings(wanted.clone()));
         // The node does not show whether it has the credentials of the file, so they are sent again.
         let version = now.as_ref().map(|(version, _)| *version);
-        let now = now.map(|(version, settings)| (version, with_tolerances(settings)));
-        let step = Step::new(kind, &name, now.as_ref(), &with_tolerances(shown.clone())).or_else(|| {
+        let now = now.map(|(version, settings)| (version, in_effect(settings, None)));
+        let after = in_effect(shown.clone(), now.as_ref().map(|(_, settings)| settings));
+        let step = Step::new(kind, &name, now.as_ref(), &after).or_else(|| {
             let (changes, deleted_targets, warnings, body) = Default::default();
             (shown != wanted).then_some(Step {
                 kind,

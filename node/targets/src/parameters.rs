@@ -57,7 +57,7 @@ impl Fault {
 pub struct Parameters {
     values: Vec<Value>,
     pub guard: Guard,
-    /// False for a target that an earlier release has created: it tells events apart by their ids alone.
+    /// False if the target tells events apart by their ids alone.
     pub keyed_by_source: bool,
     /// Tells the target from all others, also from an earlier one with its name. Empty while it is only checked.
     pub owner: String,

@@ -32,12 +32,12 @@ choices! {
 settings! {
     /// Every type has these.
     Limits {
-        batch_size: Option<Number<1, 10_000>> = Constant since 7,
-        timeout_seconds: Option<Number<1, 300>> = Constant since 7,
-        batch_milliseconds: Option<Number<0, 60_000>> = Constant since 8,
-        order_by: Option<Expression> = PerEvent since 8,
-        maximum_retries: Option<Number<0, 10_000>> = Constant since 8,
-        maximum_retry_seconds: Option<Seconds> = Constant since 8,
+        batch_size: Option<Number<1, 10_000>> = Constant,
+        timeout_seconds: Option<Number<1, 300>> = Constant,
+        batch_milliseconds: Option<Number<0, 60_000>> = Constant,
+        order_by: Option<Expression> = PerEvent,
+        maximum_retries: Option<Number<0, 10_000>> = Constant,
+        maximum_retry_seconds: Option<Seconds> = Constant,
     }
     ConnectionName { connection: Option<String> = Address ["InstanceId"] }
     Server { address: String = Address ["ConnectionStringAndPort"], tls: bool = Address }
@@ -47,19 +47,19 @@ settings! {
     }
     Certificates {
         ca_certificate: Option<String> = Address,
-        client_certificate: Option<String> = Constant ["SslKeystoreCertificateChain"] since 7,
-        client_key: Option<String> = Secret ["SslKeystoreKey"] since 7,
+        client_certificate: Option<String> = Constant ["SslKeystoreCertificateChain"],
+        client_key: Option<String> = Secret ["SslKeystoreKey"],
     }
     Proxy {
-        proxy: Option<Url> = Address since 7,
-        proxy_username: Option<String> = Constant since 7,
-        proxy_password: Option<String> = Secret since 7,
+        proxy: Option<Url> = Address,
+        proxy_username: Option<String> = Constant,
+        proxy_password: Option<String> = Secret,
     }
     ApiKey { api_key_name: Option<String> = Constant, api_key_value: Option<String> = Secret }
     TokenRequest {
         token_url: Option<Url> = Address,
         token_method: Option<TokenMethod> = Constant,
-        token_authentication: Option<TokenAuthentication> = Constant since 7,
+        token_authentication: Option<TokenAuthentication> = Constant,
         client_id: Option<String> = Constant,
         client_secret: Option<String> = Secret,
         token_body: Pairs = Secret,
@@ -75,7 +75,7 @@ settings! {
         keys: Option<Expression> = PerEvent,
         tags: Option<Expression> = PerEvent ["tag"],
         sharding_key: Option<Expression> = PerEvent,
-        mirror: bool = Constant since 8,
+        mirror: bool = Constant,
     }
     Bus { bus: String = Constant ["EventBusName"], body: Body = PerEvent }
 
@@ -85,9 +85,9 @@ settings! {
         body: Body = PerEvent ["BodyParameters"],
         headers: Option<Expression> = PerEvent ["HeaderParameters"],
         query: Option<Expression> = PerEvent ["QueryStringParameters"],
-        mode: Option<HttpMode> = Constant since 7,
-        final_statuses: Option<Statuses> = Constant since 7,
-        array: bool = Constant since 8,
+        mode: Option<HttpMode> = Constant,
+        final_statuses: Option<Statuses> = Constant,
+        array: bool = Constant,
     }
 
     /// The address of a robot holds its token.
@@ -95,7 +95,7 @@ settings! {
         url: Url = Secret,
         text: Option<Expression> = PerEvent,
         body: Option<Expression> = PerEvent,
-        ca_certificate: Option<String> = Address since 7,
+        ca_certificate: Option<String> = Address,
     }
     RobotKey { secret_key: Option<String> = Secret }
 
@@ -104,7 +104,7 @@ settings! {
         index: Expression = PerEvent,
         document_id: Option<Expression> = PerEvent,
         action: Option<BulkAction> = Constant,
-        delete_on_null: bool = Constant since 7,
+        delete_on_null: bool = Constant,
         body: Body = PerEvent,
     }
 
@@ -115,14 +115,14 @@ settings! {
     }
     KafkaMessage {
         topic: Option<String> = Constant,
-        dynamic_topic: Option<Expression> = PerEvent since 8,
+        dynamic_topic: Option<Expression> = PerEvent,
         key: Option<Expression> = PerEvent,
         body: Option<Expression> = PerEvent ["Value"],
         headers: Option<Expression> = PerEvent,
-        timestamp: Option<Expression> = PerEvent since 7,
-        partition: Option<Expression> = PerEvent since 7,
-        mirror: bool = Constant since 7,
-        compression: Option<Compression> = Constant ["CompressionType"] since 8,
+        timestamp: Option<Expression> = PerEvent,
+        partition: Option<Expression> = PerEvent,
+        mirror: bool = Constant,
+        compression: Option<Compression> = Constant ["CompressionType"],
     }
 
     SqlLogin {
@@ -132,9 +132,9 @@ settings! {
     }
     SqlStatement {
         statement: Option<Expression> = PerEvent ["ExecuteSQL"],
-        changes: Option<ChangeFormat> = Constant since 8,
-        table: Option<String> = Constant since 8,
-        once: bool = Constant since 8,
+        changes: Option<ChangeFormat> = Constant,
+        table: Option<String> = Constant,
+        once: bool = Constant,
     }
 
     AmqpLogin {
@@ -166,7 +166,7 @@ settings! {
         addressing: Option<Addressing> = Constant,
         access_key: String = Constant,
         secret_key: String = Secret,
-        session_token: Option<String> = Secret since 7,
+        session_token: Option<String> = Secret,
     }
     S3Object { key: Expression = PerEvent, body: Body = PerEvent }
 }

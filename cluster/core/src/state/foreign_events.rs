@@ -88,11 +88,6 @@ impl ForeignEvents {
     pub fn is_touched(&self, link: &LinkSpec, topic: &str) -> bool {
         self.contains(&link.source, topic) || self.contains(&link.target, &link.mapping.target_of(topic))
     }
-
-    /// Topics that the objects of others have now.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.others.iter().map(String::as_str)
-    }
 }
 
 impl Object {

@@ -124,14 +124,7 @@ pub(crate) fn bus(view: &State, name: &str) -> Result<Arc<BusSpec>, Error> {
 }
 
 /// Checks whether a user can store an object in the whole state.
-pub(crate) fn check(
-    site: &AppState,
-    who: &Identity,
-    whole: &State,
-    object: &Object,
-    expected: Option<u64>,
-) -> Result<(), Error> {
-    site.check_version(Command::Bus(BusCommand::Delete { id: object.id() }).since())?;
+pub(crate) fn check(who: &Identity, whole: &State, object: &Object, expected: Option<u64>) -> Result<(), Error> {
     who.expect_owned(whole, object)?;
     crate::http::quota::check_object(who, whole, object)?;
     let Err(refusal) = whole.check_put(object, expected) else { return who.expect_object_events(whole, object) };
@@ -148,7 +141,7 @@ pub(crate) fn check(
 /// reads, so that it sees every event that is stored after the answer, and none from before the request.
 pub(crate) async fn store(site: &AppState, who: &Identity, object: Object, expected: Option<u64>) -> Result<(), Error> {
     let (view, buses, id) = (site.context.cluster.view(), &site.context.buses, object.id());
-    check(site, who, &view, &object, expected)?;
+    check(who, &view, &object, expected)?;
     let own_bus = match &object {
         Object::Bus(bus) => Some(Arc::clone(bus)),
         Object::Stream(stream) => stream.own_bus(),

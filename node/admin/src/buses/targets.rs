@@ -145,12 +145,10 @@ async fn close(
     let work = actix_web::rt::spawn(async move {
         let (_permit, until) = (site.probe_permit()?, later(clock::now(), Letters::LOCK));
         let closing = async { Letters::of(&site.context.buses, &reader)?.close(&asked, decision, dry_run).await };
-        let lock = Command::Bus(BusCommand::LockDeadLetters { reader: reader.clone(), until });
-        site.check_version(lock.since())?;
         if dry_run {
             return Ok(json(&closing.await?.0));
         }
-        site.change(&who, lock).await?;
+        site.change(&who, Command::Bus(BusCommand::LockDeadLetters { reader: reader.clone(), until })).await?;
         let result = closing.await;
         let closed = result.as_ref().map(|(_, closed)| closed.clone()).unwrap_or_default();
         site.conclude(

@@ -57,16 +57,11 @@ async fn rotate(site: Data<AppState>, who: Identity, request: HttpRequest) -> An
         ];
         return Ok(json(&ChangePlan { dry_run, effects }));
     }
-    let turn = |key| {
-        let (before, highest_node) = (view.sealing_key, view.highest_node);
-        Command::UseSealingKey { key, before, highest_node }
-    };
-    // Checked before a key is generated, because older nodes could not read the keys.
-    site.check_version(turn(SealingKeyId::default()).since())?;
     let old = site.context.secrets.sealing_key();
     let key = blocking(&site, SecretStore::draw_key).await?;
     tell(&site, &view).await?;
-    site.change(&who, turn(key)).await.map_err(|error| match error {
+    let turn = Command::UseSealingKey { key, before: view.sealing_key, highest_node: view.highest_node };
+    site.change(&who, turn).await.map_err(|error| match error {
         Error::Refused(Refusal::VersionConflict { .. }) => Error::Unavailable {
             why: "a node joined or another rotation came in between, so the key is as it was; ask again".to_owned(),
             leader: None,

@@ -83,31 +83,33 @@ mod tests {
     use crate::state::expect_version;
     use crate::tests::{Fixture, name};
 
-    /// State of a cluster that uses version 5, with one node.
-    fn at_version_5(supports: u16) -> State {
+    /// State of a cluster that uses version 8, with one node.
+    fn at_version_8(supports: u16) -> State {
         let fixture = Fixture::with_two_streams();
-        let spec = NodeSpec { name: name("node-1"), region: name("hohhot"), address: None, supports };
+        let spec = NodeSpec { name: name("node-1"), region: name("hohhot"), address: None, supports: CURRENT_VERSION };
         fixture.cluster.apply(Command::StartNode { node: NodeId(1), spec, process: ProcessId(u128::MAX) });
-        State { cluster_version: 5, ..fixture.cluster.view_now() }
+        let mut view = State { cluster_version: 8, ..fixture.cluster.view_now() };
+        view.nodes.values_mut().for_each(|node| node.supports = supports);
+        view
     }
 
     #[test]
     fn a_newer_command_is_refused_with_the_next_step() {
-        let refused = |view: &State| expect_version(view, 6).unwrap_err().to_string();
-        let (old, new) = (at_version_5(5), at_version_5(6));
-        assert!(expect_version(&old, 5).is_ok());
-        assert!(refused(&old).contains("node node-1 supports version 5: upgrade all nodes"), "{}", refused(&old));
-        assert!(refused(&new).ends_with("version 5: run `causeway cluster finish-upgrade`"), "{}", refused(&new));
-        assert!(expect_version(&State { cluster_version: 6, ..new }, 6).is_ok());
+        let refused = |view: &State| expect_version(view, 9).unwrap_err().to_string();
+        let (old, new) = (at_version_8(8), at_version_8(9));
+        assert!(expect_version(&old, 8).is_ok());
+        assert!(refused(&old).contains("node node-1 supports version 8: upgrade all nodes"), "{}", refused(&old));
+        assert!(refused(&new).ends_with("version 8: run `causeway cluster finish-upgrade`"), "{}", refused(&new));
+        assert!(expect_version(&State { cluster_version: 9, ..new }, 9).is_ok());
     }
 
     #[test]
     fn an_upgrade_is_unfinished_while_a_node_supports_more_than_the_cluster_uses() {
-        assert_eq!(unfinished(&at_version_5(5)), None);
-        let mut view = at_version_5(6);
-        assert_eq!(unfinished(&view), Some(Upgrade { from: 5, to: 6, waiting_for: Vec::new() }));
+        assert_eq!(unfinished(&at_version_8(8)), None);
+        let mut view = at_version_8(9);
+        assert_eq!(unfinished(&view), Some(Upgrade { from: 8, to: 9, waiting_for: Vec::new() }));
         let mut old = view.nodes[&NodeId(1)].clone();
-        (old.name, old.supports) = (name("node-2"), 5);
+        (old.name, old.supports) = (name("node-2"), 8);
         view.nodes.insert(NodeId(2), old);
         assert_eq!(unfinished(&view).unwrap().waiting_for, [name("node-2")]);
     }

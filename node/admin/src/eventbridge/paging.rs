@@ -39,8 +39,6 @@ pub(super) fn page_of<T>(
     items.sort_by(|(one, _), (other, _)| one.cmp(other));
     let after = match parameters.text("NextToken").map(|token| (token, token.strip_prefix(TOKEN_PREFIX))) {
         Some((_, Some(after))) => after,
-        // The first release returned the name itself.
-        Some((token, None)) if items.iter().any(|(name, _)| name == token) => token,
         // The cloud's lists of connections begin with 0.
         None | Some(("0", None)) => "",
         Some(_) => {

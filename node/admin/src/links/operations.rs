@@ -14,7 +14,7 @@ use causeway_api::operation::{FailoverQuery, MovePlan, SwitchoverQuery};
 use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::operation::{MAXIMUM_FENCED_USERS, OperationKind, OperationStep};
-use causeway_core::outcome::Refusal;
+use causeway_core::outcome::{Refusal, SwitchRefusal};
 use causeway_dr::judge::Consent;
 use causeway_dr::judge::cluster::by_hand;
 use causeway_dr::moves::plan::switchover::Options;
@@ -139,10 +139,8 @@ async fn abort(app: Data<AppState>, who: Identity, request: HttpRequest, path: P
     check_version(&request, link.version)?;
     let name = link.spec.name.clone();
     if query.dry_run {
-        let current = link.operation.as_ref().filter(|_| view.has_deadlines());
-        let operation = current
-            .map_or_else(|| link.abortable(), Ok)
-            .map_err(|why| Refusal::CannotSwitch { link: name.clone(), why })?;
+        let idle = || Refusal::CannotSwitch { link: name.clone(), why: SwitchRefusal::NotInProgress };
+        let operation = link.operation.as_ref().ok_or_else(idle)?;
         let effect = match operation.kind {
             _ if operation.step == OperationStep::Opening && link.advancing_switchover().is_some() => format!(
                 "{} would stay the primary if producers can send there; otherwise the link would fail over to {}",

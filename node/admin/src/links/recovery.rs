@@ -74,11 +74,7 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
             Some(risk)
         }
     };
-    let command = Command::Recovery(if view.has_deadlines() {
-        RecoveryCommand::RefillWithout { link: name.clone(), silent: silent.clone() }
-    } else {
-        RecoveryCommand::Refill { link: name.clone() }
-    });
+    let command = Command::Recovery(RecoveryCommand::RefillWithout { link: name.clone(), silent: silent.clone() });
     let failed = given_up::warnings(&app, &command).await;
     let effect = if dry_run {
         format!(
@@ -88,14 +84,10 @@ async fn refill(app: Data<AppState>, who: Identity, request: HttpRequest, path: 
         app.change(&who, command).await?;
         format!("link {name} fills {standby} from {primary}: see causeway link readiness {name}")
     };
-    let expired = if view.has_deadlines() {
-        format!(
-            "messages that {standby} has deleted and a group still needs are stored after newer ones: a group that \
-             is behind at a move gets them out of order or again, as counted by causeway link groups {name}"
-        )
-    } else {
-        format!("messages that have expired at {standby} are brought only after causeway cluster finish-upgrade")
-    };
+    let expired = format!(
+        "messages that {standby} has deleted and a group still needs are stored after newer ones: a group that \
+         is behind at a move gets them out of order or again, as counted by causeway link groups {name}"
+    );
     let back = (link.copies_both_ways() && !link.undecided)
         .then(|| format!("{primary} gets the messages that only {standby} has, unless it has expired or retired them"));
     Ok(json(&ChangePlan {

@@ -24,7 +24,7 @@ use crate::http::body::{read_json, read_query};
 use crate::http::identity::Identity;
 use crate::http::permission::Permission;
 use crate::http::routing::Route;
-use crate::state::AppState;
+use crate::state::{AppState, expect_version};
 use crate::validate;
 
 pub(super) fn routes() -> Vec<Route> {
@@ -71,7 +71,7 @@ async fn move_topics(
     wanted.to = with_origin(&who, &whole, Some(model), wanted.to);
     wanted.from = whole.with_defaults(wanted.from);
     let command = Command::MoveTopics(Box::new(wanted.clone()));
-    app.check_version(command.since())?;
+    expect_version(&whole, command.since())?;
     let (after, outcome) = app.applied(&whole, command.clone());
     if let Outcome::Refused(refusal) = outcome {
         return Err(who.reported(refusal.into()));

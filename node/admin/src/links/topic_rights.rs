@@ -13,14 +13,13 @@ use causeway_core::topic::Endpoint;
 
 use crate::http::answer::Error;
 use crate::http::identity::Identity;
-use crate::http::identity::events::LIMITED_LINKS_SINCE;
 use crate::http::identity::own_topics::selects_no_more;
 use crate::http::scope::{letters_of_link, topics_of_link};
 
 /// Notes in a new or changed link who chose its topics, if that user is limited. Then gives it the defaults that it may
 /// have.
 pub(crate) fn with_origin(who: &Identity, view: &State, before: Option<&LinkSpec>, mut wanted: LinkSpec) -> LinkSpec {
-    let is_limited = !who.sees_everything() && view.cluster_version >= LIMITED_LINKS_SINCE;
+    let is_limited = !who.sees_everything();
     // A policy can send the messages of any topic elsewhere, as dead letters.
     let letters = |link: &LinkSpec| !letters_of_link(view, link).is_empty();
     let redirects = |before: &LinkSpec| is_limited && before.policies != wanted.policies && letters(&wanted);

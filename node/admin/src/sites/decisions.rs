@@ -120,7 +120,7 @@ async fn skip(app: Data<AppState>, who: Identity, request: HttpRequest, path: Pa
 /// Judges the later stages of a switchover again, because it may have been blocked for hours.
 async fn check_waiting(app: &AppState, who: &Identity, (view, site): (&State, &Site)) -> Result<(), Error> {
     let (whole, kind) = (app.context.cluster.view(), OperationKind::Switchover);
-    let operation = site.current().filter(|operation| operation.request.kind == kind && view.has_deadlines());
+    let operation = site.current().filter(|operation| operation.request.kind == kind);
     let waiting = operation.into_iter().flat_map(SiteOperation::pending).filter(|one| one.state == MoveState::Waiting);
     let moves = Vec::from_iter(waiting.filter_map(|one| Some((view.links.get(&one.link)?, &one.to))));
     let consent = Consent { deadline_seconds: site.extensions.deadline_seconds, ..Consent::default() };

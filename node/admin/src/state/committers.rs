@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use causeway_core::audit::Request;
-use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::command::Command;
 use causeway_core::error_code::ErrorCode;
 use causeway_core::name::Name;
 use causeway_core::outcome::Outcome;
@@ -69,13 +69,7 @@ impl Committer for Automation {
 /// Proposes a command with its audit record. Returns a refusal as an error.
 pub(super) async fn agree(cluster: &dyn Cluster, command: Command, request: Request) -> Result<Outcome, Error> {
     expect_version(&cluster.view(), command.since())?;
-    // While the cluster's version has no audit records in the state, the only record is this node's log.
-    let command = if cluster.view().cluster_version < AUDITED_SINCE {
-        command
-    } else {
-        Command::Audited { request, command: Box::new(command) }
-    };
-    propose(cluster, command).await
+    propose(cluster, Command::Audited { request, command: Box::new(command) }).await
 }
 
 /// Proposes a command as it is. Returns a refusal as an error.

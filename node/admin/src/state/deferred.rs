@@ -81,7 +81,7 @@ impl AppState {
     /// Leaves the sessions waiting while the upgrade from a version without that command is unfinished.
     async fn commit_sign_out(&self, user: &Name, ended: &EndedSessions) -> Result<(), Error> {
         let command = Command::EndSessions(user.clone(), ended.clone());
-        if self.check_version(command.since()).is_ok() {
+        if command.since() <= self.context.cluster.view().cluster_version {
             committers::propose(&*self.context.cluster, command).await?;
             self.deferred.lock().sign_outs.forget(user, ended);
         }

@@ -41,8 +41,7 @@ impl Checker<'_> {
         }
         let wanted = request.clone().normalized().target;
         let (bus, kept) = (request.source.bus.as_deref().unwrap_or_default(), before.map(|before| &before.target));
-        let same = kept.filter(|kept| shown_target(self.view, kept) == wanted).cloned();
-        let target = same.or_else(|| self.target("target", bus, &wanted, kept));
+        let target = self.target("target", bus, &wanted, kept);
         let read = source.as_ref().and_then(EventSource::topic).map(|topic| self.view.primary_of(topic));
         let is_read = |topic| Some(self.view.primary_of(topic)) == read;
         // One that exists can still be paused.

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 
 use causeway_api::bus_rule::ParameterSettings;
 use causeway_core::bus::{ObjectId, Parameter, Setting, TargetSpec};
-use causeway_core::error_code::ErrorCode;
 use causeway_core::instance::SecretReference;
 use causeway_core::name::Name;
-use causeway_core::state::State;
 use causeway_rules::transform::MAXIMUM_CHARACTERS;
 use causeway_targets::kinds::{Kind, Known, Use};
 use zeroize::Zeroizing;
@@ -17,12 +15,6 @@ use crate::credentials::{PART_PREFIX, Part, Texts, has_parts, is_secret_url, is_
 
 const MAXIMUM_PARAMETERS: usize = 64;
 const MAXIMUM_KEY_BYTES: usize = 256;
-/// Version of the cluster from which any parameter can be sealed. A node of version 6 would store the mask of such a
-/// parameter as its value, and knows no parts.
-const SEALED_SINCE: u16 = 7;
-/// Begins the form of masked headers while the cluster has a node of version 6. That node refuses an unknown form, and
-/// would otherwise store the mask and send it.
-const MASKED_FORM: &str = "MASKED_";
 
 /// The stored form of one parameter, with the parameters that hold its parts. Empty if nothing may be kept.
 #[derive(Clone, Copy)]
@@ -84,21 +76,11 @@ impl Checker<'_> {
                 continue;
             };
             let field = format!("{field}.{}", known.name);
-            self.expect_since(
-                &field,
-                kind.keys().find(|(key, _)| key.name == known.name).map_or(0, |(key, _)| key.since),
-            );
             if names.contains(&known.name) {
                 self.refuse(&field, "it is given twice");
             }
             let old = before.iter().find(|old| kind.key(&old.key).is_some_and(|old| old.name == known.name));
             let (kept, mut parts) = (Kept { parameter: old, all: before }, Vec::new());
-            let settings = &match settings.clone() {
-                ParameterSettings::Made { form, value, template } => {
-                    ParameterSettings::of(Some(form.trim_start_matches(MASKED_FORM)), value, template)
-                }
-                settings => settings,
-            };
             let parameter = match settings {
                 ParameterSettings::Secret { .. } if names_an_object(kind, &known) => {
                     self.refuse(&field, "it names an object, so it cannot be a secret: write a constant");
@@ -181,9 +163,7 @@ impl Checker<'_> {
 
     fn part(&mut self, field: &str, part: &Part<'_>, kept: Option<Setting>) -> Option<Setting> {
         match part.reference() {
-            // Version 6 sends such a text as it is.
-            Some(_) if !self.seals_all() && kept.as_ref().and_then(text_of) == Some(part.written) => kept,
-            Some(name) => self.expect_version(field).and_then(|()| self.registered(field, name)),
+            Some(name) => self.registered(field, name),
             None if part.is_masked() => self.keep(field, kept.as_ref()),
             None => self.sealed(field, part.written, self.same(part.written, kept.as_ref())),
         }
@@ -205,9 +185,7 @@ impl Checker<'_> {
         let is_url = is_url(&known.name);
         match (known.usage, text.strip_prefix(Setting::SECRET_PREFIX)) {
             (Use::Secret | Use::Url, Some(name)) => self.registered(field, name),
-            (_, Some(name)) if is_url || has_parts(&known.name) || is_login(known) => {
-                self.expect_version(field).and_then(|()| self.registered(field, name))
-            }
+            (_, Some(name)) if is_url || has_parts(&known.name) || is_login(known) => self.registered(field, name),
             _ if text == Setting::MASK => {
                 // Other texts are shown, so the mask does not stand for them.
                 let is_masked = |text: &str| text == Setting::MASK || (is_url && is_secret_url(text));
@@ -221,7 +199,7 @@ impl Checker<'_> {
             (Use::Secret, None) => {
                 self.same(text, kept).cloned().or_else(|| self.seal(field, text).map(Setting::Sealed))
             }
-            _ if is_secret => self.sealed(field, text, self.same(text, kept).filter(|same| text_of(same).is_none())),
+            _ if is_secret => self.sealed(field, text, self.same(text, kept)),
             _ if is_url && is_secret_url(text) => self.sealed(field, text.trim(), self.same(text.trim(), kept)),
             _ => Some(Setting::Text(text.to_owned())),
         }
@@ -262,26 +240,10 @@ impl Checker<'_> {
         }
     }
 
-    /// Seals a value that version 6 does not seal. Until the upgrade is finished, one that is stored in clear stays so,
-    /// and a new one is refused.
+    /// Seals a value, unless `same` has it sealed already.
     fn sealed(&mut self, field: &str, text: &str, same: Option<&Setting>) -> Option<Setting> {
-        match same {
-            Some(same) if text_of(same).is_none() || !self.seals_all() => Some(same.clone()),
-            _ => self.expect_version(field).and_then(|()| self.seal(field, text)).map(Setting::Sealed),
-        }
-    }
-
-    fn seals_all(&self) -> bool {
-        self.view.cluster_version >= SEALED_SINCE
-    }
-
-    fn expect_version(&mut self, field: &str) -> Option<()> {
-        if !self.seals_all() && !self.faults.iter().any(|fault| fault.parameter == field) {
-            let message = "it holds a secret that nodes of the previous release cannot keep: upgrade all nodes, then run \
-                           `causeway cluster finish-upgrade`";
-            self.add(ErrorCode::NodeTooOld, field, message);
-        }
-        self.seals_all().then_some(())
+        let kept = same.filter(|same| text_of(same).is_none()).cloned();
+        kept.or_else(|| self.seal(field, text).map(Setting::Sealed))
     }
 
     /// True if the parameters that decide where secrets are sent stay as they are. The address of a robot is one.
@@ -364,31 +326,6 @@ fn shown(kind: &str, parameter: &Parameter) -> ParameterSettings {
 pub fn shown_parameters(kind: &str, parameters: &[Parameter]) -> BTreeMap<String, ParameterSettings> {
     let own = parameters.iter().filter(|parameter| !parameter.key.starts_with(PART_PREFIX));
     own.map(|parameter| (parameter.key.clone(), shown(kind, parameter))).collect()
-}
-
-/// Like [`shown_parameters`], in a form that no node of the cluster takes for the secret itself.
-pub(super) fn shown_in(view: &State, target: &TargetSpec) -> BTreeMap<String, ParameterSettings> {
-    let mut all = shown_parameters(&target.kind, &target.parameters);
-    if view.nodes.values().all(|node| node.supports >= SEALED_SINCE) {
-        return all;
-    }
-    let is_object = |key: &str| {
-        Kind::named(&target.kind).and_then(|kind| kind.key(key)).is_some_and(|known| has_parts(&known.name))
-    };
-    for parameter in target.parameters.iter().filter(|each| is_object(&each.key)) {
-        let (form, value, template) = match shown(&target.kind, parameter) {
-            same if same == written(parameter) => continue,
-            ParameterSettings::Made { form, value, template } => (form, value, template),
-            ParameterSettings::Constant(text) | ParameterSettings::Secret { secret: text } => {
-                ("CONSTANT".to_owned(), Some(text), None)
-            }
-        };
-        all.insert(
-            parameter.key.clone(),
-            ParameterSettings::Made { form: format!("{MASKED_FORM}{form}"), value, template },
-        );
-    }
-    all
 }
 
 /// Names of the parameters that are a secret itself. Files and command lines must not have them.

@@ -12,7 +12,7 @@ use causeway_replication::topic_name::Access;
 use causeway_rules::pattern::Pattern;
 use causeway_targets::kinds::{Driver, Kind};
 
-use super::parameters::shown_in;
+use super::parameters::shown_parameters;
 use super::{Checked, Checker, shown_topic};
 use crate::open;
 use crate::writer::Writer;
@@ -21,10 +21,10 @@ use crate::writer::Writer;
 const MAXIMUM_TARGETS: usize = 32;
 pub const MAXIMUM_CONCURRENCY: u32 = 256;
 
-/// Version from which a target with several requests in flight keeps an order.
-const ORDER_SINCE: u16 = 8;
 /// Version from which a chosen tolerance differs from an equal default.
 const PINS_SINCE: u16 = 9;
+/// Version from which all nodes and their commands know `keeps_order` and `keyed_by_source` as settings.
+const KEYS_SHOWN_SINCE: u16 = 9;
 
 impl Checker<'_> {
     /// # Errors
@@ -48,12 +48,7 @@ impl Checker<'_> {
                 self.add(ErrorCode::NameTaken, &format!("{field}.id"), "another target of the rule has this id");
             }
             let before = before.and_then(|before| before.spec.target(&target.id));
-            // A target that stays is not checked again: one whose address has left the allow-list must not keep
-            // anybody from disabling its rule.
-            match before.filter(|before| shown_target(self.view, before) == *target) {
-                Some(same) => targets.push(same.clone()),
-                None => targets.extend(self.target(&field, &request.bus, target, before)),
-            }
+            targets.extend(self.target(&field, &request.bus, target, before));
         }
         let (pattern, enabled) = (request.pattern.clone(), request.enabled);
         self.end(id.map(|id| RuleSpec { id, description, pattern, enabled, targets, extensions: Default::default() }))
@@ -66,6 +61,15 @@ impl Checker<'_> {
         request: &TargetSettings,
         before: Option<&TargetSpec>,
     ) -> Option<TargetSpec> {
+        let name_of = |kind| Kind::named(kind).map(|kind| kind.name);
+        let before = before.filter(|before| name_of(&before.kind) == name_of(&request.kind));
+        let present = before.map(|before| settings_of(self.view, before));
+        let request = &request.replacing(present.as_ref());
+        // A target that stays is not checked again: one whose address has left the allow-list must not keep anybody
+        // from disabling its rule.
+        if present.as_ref() == Some(request) {
+            return before.cloned();
+        }
         let at = |part: &str| format!("{field}.{part}");
         if request.id.is_empty() || request.id.len() > MAXIMUM_LONG_NAME_BYTES || request.id.contains(char::is_control)
         {
@@ -90,14 +94,10 @@ impl Checker<'_> {
             }
         };
         let kind = self.kind(&at("type"), &request.kind)?;
-        let before = before.filter(|before| Kind::named(&before.kind).is_some_and(|old| old.name == kind.name));
         let kept = before.map(|before| before.parameters.as_slice()).unwrap_or_default();
         let parameters = self.parameters(&at("parameters"), kind, &request.parameters, kept);
-        // Other keys would store an event twice that is delivered again.
-        let keyed_by_source = before.map_or(self.view.buses_follow_links(), |before| before.extensions.keyed_by_source);
-        // A target that was set up for speed without order stays so.
-        let is_unordered = before.is_some_and(|before| before.concurrency > 1 && !before.extensions.keeps_order);
-        let keeps_order = request.concurrency > 1 && !is_unordered && self.view.cluster_version >= ORDER_SINCE;
+        let keyed_by_source = request.keyed_by_source.unwrap_or(true);
+        let keeps_order = request.keeps_order.unwrap_or(request.concurrency > 1);
         let pins_tolerance = request.errors_tolerance == Some(TargetSpec::default_tolerance(dead_letters.is_some()))
             && self.view.cluster_version >= PINS_SINCE;
         let on_loss = self.on_loss(&at("on_loss"), request.on_loss);
@@ -124,8 +124,10 @@ impl Checker<'_> {
     }
 
     pub(super) fn on_loss(&mut self, field: &str, on_loss: OnLoss) -> OnLoss {
-        if on_loss != OnLoss::Stop {
-            self.expect_since(field, OnLoss::SINCE);
+        if on_loss != OnLoss::Stop && self.view.cluster_version < OnLoss::SINCE {
+            let message = "nodes of the previous release do not know it: upgrade all nodes, then run `causeway cluster \
+                           finish-upgrade`";
+            self.add(ErrorCode::NodeTooOld, field, message);
         }
         on_loss
     }
@@ -192,6 +194,14 @@ pub fn shown_rule(view: &State, rule: &RuleSpec) -> PutRule {
 
 #[must_use]
 pub fn shown_target(view: &State, target: &TargetSpec) -> TargetSettings {
+    let mut settings = settings_of(view, target);
+    if view.cluster_version < KEYS_SHOWN_SINCE {
+        (settings.keeps_order, settings.keyed_by_source) = (None, None);
+    }
+    settings
+}
+
+fn settings_of(view: &State, target: &TargetSpec) -> TargetSettings {
     let letters = |letters: &DeadLetters| match letters {
         DeadLetters::Bus(bus) => DeadLetterSettings::Bus { bus: bus.to_string() },
         DeadLetters::Topic(topic) => DeadLetterSettings::Topic(PlaceSettings {
@@ -202,12 +212,14 @@ pub fn shown_target(view: &State, target: &TargetSpec) -> TargetSettings {
     TargetSettings {
         id: target.id.clone(),
         kind: target.kind.clone(),
-        parameters: shown_in(view, target),
+        parameters: shown_parameters(&target.kind, &target.parameters),
         retry: target.retry,
         errors_tolerance: target.chosen_tolerance(),
         on_loss: target.extensions.on_loss,
         dead_letters: target.dead_letters.as_ref().map(letters),
         concurrency: target.concurrency,
         events_per_second: target.events_per_second,
+        keeps_order: (target.concurrency > 1 && !target.extensions.keeps_order).then_some(false),
+        keyed_by_source: (!target.extensions.keyed_by_source).then_some(false),
     }
 }

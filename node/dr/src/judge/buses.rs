@@ -103,11 +103,9 @@ mod tests {
     #[test]
     fn what_follows_and_what_stays_is_named() {
         assert_eq!(checked(&with_a_link(), true), None);
-        for (at, cluster_version, verdict) in
-            [("qingdao", 7, Verdict::Ready), ("qingdao", 6, Verdict::AtRisk), ("hohhot", 7, Verdict::AtRisk)]
-        {
-            let found = checked(&State { cluster_version, ..with_a_bus(at) }, true).unwrap();
-            assert!(found.0 == verdict && found.1.ends_with(ALL), "{at}, {cluster_version}: {found:?}");
+        for (at, verdict) in [("qingdao", Verdict::Ready), ("hohhot", Verdict::AtRisk)] {
+            let found = checked(&with_a_bus(at), true).unwrap();
+            assert!(found.0 == verdict && found.1.ends_with(ALL), "{at}: {found:?}");
         }
     }
 

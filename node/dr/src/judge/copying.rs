@@ -168,7 +168,7 @@ fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
 fn copies(facts: &Facts<'_>) -> Vec<Option<Finding>> {
     use DifferenceKind::{Different, Missing};
     let (view, link) = (facts.asker.view, facts.link);
-    let is_due = |stream: &StreamSurvey<'_>| view.has_deadlines() && view.needs_retarget(link, stream.committed);
+    let is_due = |stream: &StreamSurvey<'_>| view.needs_retarget(link, stream.committed);
     if view.is_comparing(link) || facts.outgoing().any(is_due) {
         // New streams have no checkpoints that would show a loss.
         let lost = facts.instances.primary.known().into_iter().flat_map(|primary| &primary.missing);

@@ -311,7 +311,6 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         QueuesUnreadable(..) | SettingsDiffer(_) | SettingsUnknown(_) => format!("causeway link drift {name}"),
         TopicsClosed(_) => "unless you closed them, give them the write permission: mqadmin updateTopicPerm".to_owned(),
 
-        StandbyLostMessages(_) if !view.links_cooperate() => "causeway cluster finish-upgrade".to_owned(),
         CopiesMissing(_) if question == Question::Finish => {
             "compare them with `causeway link verify`, consume them at the old instance, or use --abandon-topic"
                 .to_owned()
@@ -384,12 +383,9 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
         }
         RuleWithoutObserver => "place a voter there".to_owned(),
         GroupsElsewhere(at, _) => format!("let them finish their backlog at {at} before they move"),
-        BusesStay(_) if view.buses_follow_links() => {
+        BusesStay(_) => {
             "name their topics at the source of a one-way link that copies them without a filter or transform"
                 .to_owned()
-        }
-        BusesStay(_) => {
-            "they switch with links once the upgrade is finished: causeway cluster finish-upgrade".to_owned()
         }
         StreamsStay(_) => {
             "use an event stream, which switches with the link: see the guide \"Switchover and failover\"".to_owned()

@@ -127,9 +127,11 @@ mod tests {
     use causeway_runtime::connections::settings::ConnectionSettings;
     use causeway_runtime::secrets::SecretStore;
 
-    /// In a cluster whose upgrade is not finished.
+    /// A link that is a spare takes no bus along.
     fn staying(instance: &str) -> State {
-        State { cluster_version: 6, ..causeway_test_support::two_streams::with_a_bus(instance) }
+        let mut view = causeway_test_support::two_streams::with_a_bus(instance);
+        view.links.get_mut(&name("dr")).unwrap().extensions.is_spare = true;
+        view
     }
 
     const OF_BUS: [&str; 3] = ["events", "events_TRACE", "failed"];

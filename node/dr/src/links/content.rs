@@ -35,9 +35,8 @@ pub(crate) async fn lost(
 /// True if the standby is seen to have a loss for which a running link fills it again.
 pub(crate) async fn awaits_refill(instances: &Arc<ClientPool>, view: &State, link: &Link) -> bool {
     let at = link.standby();
-    let is_checked = view.links_cooperate() && link.may_fill(at);
     let is_acted_on = |lost: Losses| lost.is_of_store || lost.is_partial;
-    is_checked && find(instances, sample(view, link, at).collect(), at).await.is_ok_and(is_acted_on)
+    link.may_fill(at) && find(instances, sample(view, link, at).collect(), at).await.is_ok_and(is_acted_on)
 }
 
 /// Topics that one broker lacks, or that have lost messages there. The other brokers may be away.

@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 const MAXIMUM_SECONDS: u32 = 86_400;
 
-/// The deadline for a switchover of these links, in seconds; none before the cluster's upgrade is finished.
+/// The deadline for a switchover of these links, in seconds; none without links.
 ///
 /// # Errors
 /// [`RequestError`] if the one that was asked for cannot be kept.
@@ -32,20 +32,14 @@ pub fn choose<'a>(
     asked: Option<u32>,
 ) -> Result<Option<u32>, RequestError> {
     match asked {
-        Some(_) if !view.has_deadlines() => Err(RequestError::new(
-            ErrorCode::NodeTooOld,
-            "a deadline needs a finished upgrade: causeway cluster finish-upgrade",
-        )),
         Some(seconds) if seconds <= route_seconds || seconds > MAXIMUM_SECONDS => Err(RequestError::new(
             ErrorCode::InvalidRequest,
             format!(
                 "the deadline must exceed the {route_seconds} s of --route-seconds, and be at most {MAXIMUM_SECONDS} s"
             ),
         )),
-        None if view.has_deadlines() => {
-            Ok(links.into_iter().map(|link| view.usual_deadline(link, route_seconds)).max())
-        }
-        _ => Ok(asked),
+        Some(_) => Ok(asked),
+        None => Ok(links.into_iter().map(|link| view.usual_deadline(link, route_seconds)).max()),
     }
 }
 
@@ -72,7 +66,7 @@ pub async fn enforce<P: Proposer + Sync>(proposer: P, started: Timestamp) {
             let key = (link.id, operation.began);
             Some((key, deadlines.get(&key).copied().unwrap_or_else(first)))
         };
-        deadlines = view.links.values().filter(|_| view.has_deadlines()).filter_map(deadline).collect();
+        deadlines = view.links.values().filter_map(deadline).collect();
         for (&(link, began), _) in deadlines.iter().filter(|(_, deadline)| **deadline <= now) {
             let name = view.link_by_id(link).map(|link| link.spec.name.as_str());
             match proposer.propose(Command::Operation(OperationCommand::Expire { link, began })).await {

@@ -126,8 +126,7 @@ async fn expect_all_queues(client: &Client, view: &State, link: &Link, from: &Na
     let checks = futures::stream::iter(&streams).map(|stream| async move {
         let topic = &stream.spec.source.topic;
         // The way back would create a topic again whose deletion is not recorded yet.
-        let awaits_deletion = view.has_deadlines()
-            && view.partitions_of(stream.id).any(|(_, partition)| !partition.queue.phase.is_over());
+        let awaits_deletion = view.partitions_of(stream.id).any(|(_, partition)| !partition.queue.phase.is_over());
         let route = match client.refresh_route(topic).await {
             Ok(route) => route,
             Err(causeway_rocketmq::Error::TopicMissing { .. }) if !awaits_deletion => return Ok(()),

@@ -257,7 +257,7 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
             let is_due = link.extensions.stopping.is_some()
                 && operation.is_held_up()
                 && first_attempt.elapsed() >= OPENING_GRACE;
-            if (goes_on || is_due && is_stuck) && view.has_deadlines() && self.is_current(link) {
+            if (goes_on || is_due && is_stuck) && self.is_current(link) {
                 let give_up = OperationCommand::GiveUp { link: link.id, since: operation.since, rest };
                 let is_committed = self.proposer.propose(Command::Operation(give_up)).await.is_ok();
                 tracing::warn!(link = %link.spec.name, why, is_committed, "an operation stops waiting for its primary");

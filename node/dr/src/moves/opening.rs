@@ -141,10 +141,8 @@ impl<P: Proposer + Sync> SwitchoverDriver<P> {
                 shown = left.get();
                 let progress = format!("topics left to change at {at}: {shown}");
                 let report = Command::ReportProgress { link: link.id, since: operation.since, progress };
-                if report.since() <= self.proposer.view().cluster_version {
-                    // The result of the step is reported anyway.
-                    let _shown = self.proposer.propose(report).await;
-                }
+                // The result of the step is reported anyway.
+                let _shown = self.proposer.propose(report).await;
             }
         }
     }

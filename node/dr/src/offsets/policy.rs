@@ -1,8 +1,7 @@
 //! Decides from the offsets at a link's target which ones to write, and which ones others have moved.
 //!
 //! The committed record of what the link wrote last shows who moved a group, whatever happened in the meantime: a
-//! restart, a pause, or the absence of a broker. Without a record, for example during an upgrade, the offsets of the
-//! previous comparisons have to do.
+//! restart, a pause, or the absence of a broker. Without a record, the offsets of the previous comparisons have to do.
 
 use std::collections::{BTreeMap, BTreeSet};
 

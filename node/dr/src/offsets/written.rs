@@ -89,15 +89,14 @@ impl<'a> Changes<'a> {
         self.count = self.count.saturating_add(1);
     }
 
-    /// Commands that commit the changes. None until the cluster has their version.
+    /// Commands that commit the changes.
     #[must_use]
     pub fn into_commands(self) -> Vec<Command> {
         let of_owner = |(owner, partitions): (_, BTreeMap<_, _>)| {
             let written = partitions.into_values();
             Command::note_group_offsets(owner, written)
         };
-        let commands = self.by_owner.into_iter().flat_map(of_owner);
-        commands.filter(|command| command.since() <= self.view.cluster_version).collect()
+        self.by_owner.into_iter().flat_map(of_owner).collect()
     }
 }
 
@@ -237,15 +236,9 @@ pub(super) mod tests {
         let mut state = with_a_link();
         let keeper = state.partitions.keys().next().unwrap().clone();
         let standing = standing(&keeper, Some(4), 9);
-        let changes = |state: &State| {
-            let mut changes = Changes::new(state);
-            changes.write("billing", &standing, 9);
-            changes.into_commands()
-        };
-        state.cluster_version = 5;
-        assert!(changes(&state).is_empty(), "a node of an older build would not understand it");
-        state.cluster_version = CURRENT_VERSION;
-        let recorded = changes(&state);
+        let mut changes = Changes::new(&state);
+        changes.write("billing", &standing, 9);
+        let recorded = changes.into_commands();
         assert_eq!(apply(&mut state, recorded), 1);
         let expected = WrittenOffset { offset: 9, replaced: Some(4) };
         assert_eq!(written(&state, "billing", &standing), Some(expected));

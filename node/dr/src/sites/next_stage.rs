@@ -32,8 +32,7 @@ pub async fn keep_checking(context: Context, committer: impl Committer) {
 fn waiting(view: &State) -> impl Iterator<Item = (&Site, &Link)> {
     let operations = view.sites.values().filter_map(|site| Some((site, site.current()?)));
     let moving = operations.filter(|(_, operation)| {
-        view.has_deadlines()
-            && operation.request.kind == OperationKind::Switchover
+        operation.request.kind == OperationKind::Switchover
             && operation.pending().any(|one| one.state == MoveState::Moving)
     });
     moving.flat_map(move |(site, operation)| {

@@ -85,7 +85,7 @@ impl LinkPlans {
             self.accepted.extend(one.accepted());
             self.preparations.extend(failover::copy_back(facts).filter(|_| is_failover));
             let own = facts.instances.groups.known().and_then(|groups| groups.skips.as_ref().ok()).map_or(0, lasting);
-            if !is_failover && facts.asker.whole.has_deadlines() && own != one.link().extensions.accepted_skips {
+            if !is_failover && own != one.link().extensions.accepted_skips {
                 self.preparations.push(Command::Site(SiteCommand::Accept { link: name.clone(), skipped: own }));
             }
         }

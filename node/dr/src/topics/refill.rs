@@ -78,11 +78,7 @@ pub struct Refilling<P> {
 pub async fn keep<P: Proposer + Sync>(refilling: Refilling<P>) {
     let links = || {
         let view = refilling.proposer.view();
-        view.links
-            .values()
-            .filter(|link| view.links_cooperate() && link.desired == DesiredState::Running)
-            .map(|link| link.id)
-            .collect()
+        view.links.values().filter(|link| link.desired == DesiredState::Running).map(|link| link.id).collect()
     };
     let readers = Semaphore::new(READERS);
     tokio::join!(
@@ -140,7 +136,7 @@ impl<P: Proposer + Sync> Refilling<P> {
                 }
             }
         }
-        if reads_primary && view.has_deadlines() {
+        if reads_primary {
             self.check_primary(&view, link, checks.primary_turn).await;
             checks.primary_turn = checks.primary_turn.wrapping_add(1);
         }
@@ -366,11 +362,7 @@ impl<P: Proposer + Sync> Refilling<P> {
             };
             // It is compared again when it continues.
             let has_stopped = |id| {
-                now.has_deadlines()
-                    && now
-                        .partitions
-                        .get(id)
-                        .is_some_and(|partition| partition.fault.is_some() && partition.lacking() > 0)
+                now.partitions.get(id).is_some_and(|partition| partition.fault.is_some() && partition.lacking() > 0)
             };
             view.partitions_of(stream.id).next().is_some()
                 && ends.iter().all(|(id, end)| next(*id) >= Some(*end) || has_stopped(*id))

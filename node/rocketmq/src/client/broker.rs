@@ -17,7 +17,8 @@ use crate::sessions::Purpose;
 use crate::wire::code::{request, response};
 use crate::wire::frame::{Fields, Frame};
 
-const TIMERS: &str = "timerWheelEnable";
+/// Name of the broker setting that turns timers on.
+pub const TIMERS: &str = "timerWheelEnable";
 
 /// Value of `storeType` for queues in RocksDB.
 const ROCKSDB: &str = "defaultRocksDB";

@@ -55,12 +55,6 @@ pub const fn for_resend(sys_flag: i32) -> i32 {
     if sys_flag & COMPRESSED == 0 { 0 } else { sys_flag & (COMPRESSED | COMPRESSION_TYPE) }
 }
 
-/// True for a half or rolled back message of a transaction, which consumers never see.
-#[must_use]
-pub const fn is_undecided_transaction(sys_flag: i32) -> bool {
-    sys_flag & TRANSACTION_PREPARED != 0
-}
-
 /// True if the body holds inner messages ([`super::batch::decode`] reads them).
 #[must_use]
 pub const fn is_inner_batch(sys_flag: i32) -> bool {
@@ -97,10 +91,5 @@ mod tests {
         assert_eq!(compression(0x101), Some(Compression::Lz4));
         assert_eq!(compression(0x201), Some(Compression::Zstd));
         assert_eq!(compression(0x501), Some(Compression::Unknown(5)));
-    }
-
-    #[test]
-    fn half_and_rolled_back_but_not_committed_messages_are_undecided() {
-        assert_eq!([0x4, 0xC, 0x8, 0].map(is_undecided_transaction), [true, true, false, false]);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use causeway_core::audit::{Change, Request};
-use causeway_core::command::{AUDITED_SINCE, Command};
+use causeway_core::command::Command;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_rocketmq::network::{Refusals, Refused};
@@ -68,10 +68,6 @@ pub async fn keep<P: Proposer>(proposer: P, node: Name, instances: Arc<ClientPoo
     loop {
         sleep(POLL_INTERVAL).await;
         ledger.add(instances.refusals.take());
-        // While an older node keeps the cluster version down, refusals only show in the status of streams.
-        if proposer.view().cluster_version < AUDITED_SINCE {
-            continue;
-        }
         for (group, request) in ledger.due(&node, Instant::now()) {
             let command = Command::Audited { request, command: Box::new(Command::Note) };
             if matches!(timeout(PROPOSAL_TIMEOUT, proposer.propose(command)).await, Ok(Ok(_))) {

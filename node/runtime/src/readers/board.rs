@@ -55,8 +55,7 @@ impl ReaderBoard {
             // A stop is reported when the whole run has ended, so that a decision finds nothing running.
             let has_ended = watched.is_none_or(|watched| watched.ended.is_some());
             let (stop, releases) = (stop.filter(|_| has_ended), reader.revoked && has_ended);
-            // A node of an earlier release would take it for a stop.
-            let stop = stop.or_else(|| watched.filter(|_| view.buses_follow_links())?.run.retrying());
+            let stop = stop.or_else(|| watched?.run.retrying());
             let is_news = began.epoch == reader.epoch
                 && (progress != reader.progress || stop != reader.extensions.retrying || releases);
             is_news.then(|| Report {

@@ -6,7 +6,7 @@ use causeway_replication::dormant::Look;
 
 use crate::connections::nearby::DormantQueues;
 
-/// Begins both. No request for messages does, and earlier releases refuse it.
+/// Begins both. No request for messages does.
 const MARK: &[u8] = b"\xfflooks\xff";
 
 /// Limit of a request after decompression.

@@ -169,7 +169,6 @@ async fn a_trace_goes_through_the_relay_and_the_loop_into_the_copy() {
     }
 }
 
-/// The same holds for a node of an earlier release, which does not understand the first request and gets this one.
 #[tokio::test]
 async fn where_a_relay_traces_nothing_the_owner_does() {
     let traced = Message { properties: format!("traceparent\x01{PRODUCER}\x02").into(), ..message(0) };

@@ -85,10 +85,6 @@ struct State {
     was_idle: bool,
     /// Relays receive rules that check more than tags. False if there are none, or the relay did not understand them.
     sends_rules: bool,
-    /// Relays are asked to trace messages. False if tracing is off, or the relay did not understand the request.
-    asks_traces: bool,
-    /// Checksum of the target's topic. None if the relay did not understand it.
-    target_topic: Option<u32>,
 }
 
 /// Assigns a number to each connection to a broker.
@@ -133,11 +129,9 @@ impl<D: Source> RelaySource<D> {
             following: None,
             known: None,
             has_relayed: false,
-            target_topic: relayed.target.topic,
             is_interrupted: false,
             was_idle: false,
             sends_rules: has_rules(&relayed.rules),
-            asks_traces: relayed.relaying.settings.sampling.is_some(),
         });
         let numbers = SyncMutex::default();
         Self { shared: Arc::new(Shared { direct, relayed, state, numbers, leave_slave: AtomicBool::new(false) }) }
@@ -169,8 +163,6 @@ impl<D: Source> Shared<D> {
             // The rest of its batches is requested again, possibly from another relay.
             state.following = None;
             state.sends_rules = has_rules(&self.relayed.rules);
-            state.target_topic = self.relayed.target.topic;
-            state.asks_traces = settings.sampling.is_some();
             state.is_interrupted |= std::mem::take(&mut state.has_relayed);
             if let Setback::Source(failure) = &setback
                 && failure.code == ErrorCode::Malformed
@@ -297,18 +289,9 @@ impl<D: Source> Shared<D> {
                     state.following = None;
                     continue;
                 }
-                Err(Setback::Refused(Refusal::NotUnderstood))
-                    if state.target_topic.is_some() || state.asks_traces || state.sends_rules =>
-                {
-                    if state.target_topic.take().is_some() {
-                        tracing::debug!(%node, "a relay does not tell loops by their topics, so the owner alone does");
-                    } else if std::mem::take(&mut state.asks_traces) {
-                        tracing::debug!(%node, "a relay does not know how to trace messages, so the owner alone does");
-                    } else {
-                        tracing::debug!(%node, "a relay does not know such rules, so the owner alone applies them");
-                        state.sends_rules = false;
-                    }
-                    state.following = None;
+                Err(Setback::Refused(Refusal::NotUnderstood)) if state.sends_rules => {
+                    tracing::debug!(%node, "a relay does not know such rules, so the owner alone applies them");
+                    (state.sends_rules, state.following) = (false, None);
                     // The request may have said to avoid slaves, which was not understood either.
                     self.leave_slave.store(true, Ordering::Relaxed);
                     continue;
@@ -349,7 +332,7 @@ impl<D: Source> Shared<D> {
             pull_messages: *pull_messages,
             wait,
             tag_expression: rules.tag_expression.clone(),
-            target: if state.target_topic == target.topic { target.instance } else { super::NOWHERE },
+            target: target.instance,
             batch_bytes: u32::try_from(settings.batch_bytes).unwrap_or(u32::MAX),
             compression: settings.compression,
         };
@@ -359,8 +342,8 @@ impl<D: Source> Shared<D> {
             rules: Box::new(rules.clone()),
             revision: REVISION,
         });
-        let sampling = settings.sampling.filter(|_| state.asks_traces);
-        if let Some(topic) = state.target_topic {
+        let sampling = settings.sampling;
+        if let Some(topic) = target.topic {
             return Wanted::FollowTo { follow, share: *share, screened, sampling, topic };
         }
         match (sampling, screened, share) {

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::connections::nearby::FarTable;
 
-/// Begins the opening of a stream. No request for messages does, and earlier releases refuse it.
+/// Begins the opening of a stream. No request for messages does.
 const MARK: &[u8] = b"\xfftables\xff";
 
 /// Time after which a version that nobody has named is dropped.

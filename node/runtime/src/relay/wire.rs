@@ -75,12 +75,11 @@ pub(crate) enum Wanted {
     Bounds,
     /// First offset stored at or after a time.
     OffsetAt(i64),
-    /// Like `Follow`, limited to the messages of one lane. Every node that can be asked knows it, because streams with
-    /// lanes came with the same version of the command set.
+    /// Like `Follow`, limited to the messages of one lane.
     FollowLane(Follow, Share),
     /// Like `Follow` and `FollowLane`, limited to messages that pass the rules, which check more than tags. A node that
-    /// does not know this request or these rules, or has another [`causeway_rules::REVISION`], refuses it and gets one
-    /// of the other two. So an older relay never drops a message that the owner would copy.
+    /// does not know these rules, or has another [`causeway_rules::REVISION`], refuses it and is asked again without
+    /// them. So a relay of another release never drops a message that the owner would copy.
     FollowRules {
         follow: Follow,
         share: Option<Share>,
@@ -90,14 +89,11 @@ pub(crate) enum Wanted {
         rules: Box<Rules>,
         revision: u16,
     },
-    /// Read limit for history of the queue's broker. A node that does not know this request refuses it, and the owner
-    /// asks the broker itself.
+    /// Read limit for history of the queue's broker.
     HistoryLimit,
-    /// Like any of the three `Follow` requests, with tracing near the source. A node that does not know this request
-    /// refuses it, and gets one of the others.
+    /// Like any of the three `Follow` requests, with tracing near the source.
     FollowTraced { follow: Follow, share: Option<Share>, screened: Option<Screened>, sampling: Sampling },
-    /// Like any of these, and only messages that have passed the topic with this checksum are loops. A node that
-    /// does not know this request refuses it, and gets one of the others, which then drops no loops.
+    /// Like any of these, and only messages that have passed the topic with this checksum are loops.
     FollowTo {
         follow: Follow,
         share: Option<Share>,

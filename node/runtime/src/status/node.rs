@@ -33,11 +33,11 @@ pub struct NodeReport {
     /// Nodes to which it has no connection.
     pub unreached: Vec<NodeId>,
     pub observations: Observations,
-    /// False for nodes of releases that do not report [`Self::followers`].
+    /// Always true. Nodes of 0.3.0 trust [`Self::followers`] only with it.
     pub reports_followers: bool,
     /// `None` if the node is no name server.
     pub followers: Option<Followers>,
-    /// `None` in its first seconds, and for earlier releases.
+    /// `None` in its first seconds.
     pub cross_region: Option<CrossRegionRates>,
 }
 
@@ -66,7 +66,6 @@ pub struct Follower {
     /// True if it stays at the source, because no link syncs one of its groups.
     pub stays: bool,
     /// True if it has got no route lately. Brokers may not know it, or it has turned to another node.
-    #[serde(default)]
     pub is_idle: bool,
 }
 
@@ -193,6 +192,5 @@ mod tests {
         let report: NodeReport = serde_json::from_value(reported).unwrap();
         assert_eq!((report.figures.term, report.figures.lease), (7, LeaseState::Held));
         assert_eq!(report.figures.relay, RelayFigures::default());
-        assert!(!report.reports_followers);
     }
 }

@@ -20,27 +20,21 @@ const MAXIMUM_BYTES: u64 = 512 << 20;
 const MANY: usize = 2_000;
 const SHARED_FOR: Duration = Duration::from_millis(900);
 
-/// JSON with the names of its fields, so that nodes of different releases understand each other. Earlier releases know
-/// only the first two, and no compression.
+/// JSON with the names of its fields, so that nodes of different releases understand each other.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     pub node: NodeReport,
     pub partitions: Vec<(PartitionId, PartitionFigures)>,
     /// Names this report in the next request.
-    #[serde(default)]
     pub version: u64,
     /// Set if `partitions` has only the changed ones: `caught_up_at` of all, in their order.
-    #[serde(default)]
     caught_up: Option<Vec<Option<Timestamp>>>,
 }
 
 impl Report {
     /// # Errors
-    /// If the bytes are no report, compressed or not.
+    /// If the bytes are no report.
     pub fn decode(bytes: &[u8]) -> std::io::Result<Self> {
-        if bytes.starts_with(b"{") {
-            return Ok(serde_json::from_slice(bytes)?);
-        }
         let mut text = Vec::new();
         zstd::Decoder::new(bytes)?.take(MAXIMUM_BYTES).read_to_end(&mut text)?;
         Ok(serde_json::from_slice(&text)?)
@@ -66,14 +60,14 @@ impl ReportWriter {
         Self { version, removed_at: version, followed_at: Instant::now(), partitions: BTreeMap::new() }
     }
 
-    /// `known` is the version that the other node has, or 0; none if it is of an earlier release.
-    pub fn write(&mut self, node: NodeReport, board: &StatusBoard, known: Option<u64>) -> Vec<u8> {
+    /// `known` is the version that the other node has, or 0.
+    pub fn write(&mut self, node: NodeReport, board: &StatusBoard, known: u64) -> Vec<u8> {
         let version_before = self.version;
         if self.partitions.len() < MANY || self.followed_at.elapsed() >= SHARED_FOR {
             self.followed_at = Instant::now();
             self.follow(board);
         }
-        let since = known.filter(|known| (self.removed_at..=version_before).contains(known));
+        let since = (self.removed_at..=version_before).contains(&known).then_some(known);
         let changed = self.partitions.iter().filter(|(_, (version, _))| Some(*version) > since);
         let report = Report {
             node,
@@ -81,8 +75,7 @@ impl ReportWriter {
             version: self.version,
             caught_up: since.map(|_| self.partitions.values().map(|(_, figures)| figures.caught_up_at).collect()),
         };
-        let text = serde_json::to_vec(&report).unwrap_or_default();
-        if known.is_some() { zstd::bulk::compress(&text, 1).unwrap_or_default() } else { text }
+        zstd::bulk::compress(&serde_json::to_vec(&report).unwrap_or_default(), 1).unwrap_or_default()
     }
 
     fn follow(&mut self, board: &StatusBoard) {

@@ -44,9 +44,6 @@ use crate::proposer::Proposer;
 /// Age of the newest known message at which newer ones are recorded, in ms. Brokers keep messages for days.
 const RENEW_AFTER: i64 = 3_600_000;
 
-/// Version of the command set that records brokers.
-const SINCE: u16 = 6;
-
 /// Number of brokers asked concurrently.
 const CONCURRENCY: usize = 32;
 
@@ -193,7 +190,7 @@ impl BrokerCheck<'_> {
     async fn run<P: Proposer>(&self, proposer: &P) -> Result<Unconfirmed, RequestError> {
         let changes = self.changes().await?;
         let recorded = if self.topic.is_none() { self.records(&changes).await } else { Vec::new() };
-        if !recorded.is_empty() && self.view.cluster_version >= SINCE {
+        if !recorded.is_empty() {
             commit(proposer, Command::NoteBrokers { instance: self.instance.identity, brokers: recorded }).await?;
         }
         let Changes { renamed, mut unconfirmed, .. } = changes;
@@ -473,10 +470,6 @@ fn is_recent(known: &KnownBroker, cluster: &str) -> bool {
 }
 
 async fn commit<P: Proposer>(proposer: &P, command: Command) -> Result<Outcome, RequestError> {
-    if proposer.view().cluster_version < SINCE {
-        let why = "a broker has another name; its queues go on after `causeway cluster finish-upgrade`".to_owned();
-        return Err(RequestError { code: ErrorCode::NodeTooOld, why });
-    }
     proposer.propose(command).await.map_err(|error| {
         let why = format!("failed to commit the list of brokers: {error}");
         RequestError { code: ErrorCode::Unavailable, why }

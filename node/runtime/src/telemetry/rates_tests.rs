@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use causeway_core::command::{Command, Envelope, NewPartition};
+use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition};
 use causeway_core::ids::{Epoch, InstanceIdentity, NodeId};
 use causeway_core::instance::InstanceSpec;
 use causeway_core::name::Name;
@@ -19,7 +19,7 @@ pub(crate) fn name(text: &str) -> Name {
 }
 
 pub(crate) fn apply(state: &mut State, index: u64, command: Command) {
-    let envelope = Envelope { version: 1, request: 0, at: Timestamp(0), command };
+    let envelope = Envelope { version: CURRENT_VERSION, request: 0, at: Timestamp(0), command };
     state.apply(index, &envelope);
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use causeway_api::node_figures::{LeaseState, NodeFigures, NodeLiveness, RelayFigures, TaskFigures};
-use causeway_core::command::{Command, Envelope, NewPartition};
+use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition};
 use causeway_core::delivery::ParkedRecord;
 use causeway_core::fault::Fault;
 use causeway_core::ids::{Epoch, NodeId, StreamId};
@@ -40,7 +40,7 @@ fn view() -> State {
     let partition = PartitionId { stream: STREAM, source: queue(2).into() };
     let fault = Fault::SourceGap { from: 10, to: 20 };
     let envelope = Envelope {
-        version: 1,
+        version: CURRENT_VERSION,
         request: 0,
         at: Timestamp(500),
         command: Command::RaiseFault { partition, epoch: Epoch(1), fault },
@@ -52,7 +52,7 @@ fn view() -> State {
 /// Adds two nodes.
 fn with_nodes(mut state: State) -> State {
     for (number, text) in [(1, "node-1"), (2, "node-2")] {
-        let spec = NodeSpec { name: name(text), region: name("hohhot"), address: None, supports: 3 };
+        let spec = NodeSpec { name: name(text), region: name("hohhot"), address: None, supports: CURRENT_VERSION };
         let mut alone = State::default();
         apply(&mut alone, 1, Command::StartNode { node: NodeId(number), spec, process: ProcessId(1) });
         state.nodes.append(&mut alone.nodes);

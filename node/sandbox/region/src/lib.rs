@@ -84,11 +84,6 @@ impl Region {
         })
     }
 
-    #[must_use]
-    pub fn broker_runs(&self) -> bool {
-        self.running.is_some()
-    }
-
     /// Stops both servers.
     pub fn stop(mut self) -> Boxed<'static, ()> {
         Box::pin(async move {

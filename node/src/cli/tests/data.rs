@@ -23,7 +23,6 @@ fn assert_printable(shown: &str) {
 async fn with_a_broker() -> (Fixture, Stub) {
     let (fixture, broker) = (Fixture::with_two_streams(), Stub::start(StubOptions::default()).await.unwrap());
     broker.store().create_topic("CAUSEWAY_BUS_shop", 4);
-    fixture.cluster.alter(|state| state.cluster_version = 7);
     let instance = InstanceSpec::new(name("here"), name("here"), vec![broker.address()]);
     fixture.cluster.apply(causeway_core::command::Command::put_instance(instance, InstanceIdentity(9), None));
     (fixture, broker)

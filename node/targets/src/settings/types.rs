@@ -28,8 +28,6 @@ pub struct Key {
     pub is_required: bool,
     /// Empty if it takes any value.
     pub choices: &'static [&'static str],
-    /// Least version of the cluster in which every node knows it.
-    pub since: u16,
 }
 
 /// Type of a parameter.
@@ -172,10 +170,10 @@ macro_rules! choices {
     )*};
 }
 
-/// Declares structs of parameters. A field is `name: Type = Use ["Alias"] since VERSION`.
+/// Declares structs of parameters. A field is `name: Type = Use ["Alias"]`.
 macro_rules! settings {
     ($($(#[$doc:meta])* $name:ident {
-        $($field:ident: $type:ty = $usage:ident $([$($alias:literal),*])? $(since $version:literal)?),* $(,)?
+        $($field:ident: $type:ty = $usage:ident $([$($alias:literal),*])?),* $(,)?
     })*) => {$(
         $(#[$doc])*
         pub struct $name { $(pub $field: $type),* }
@@ -187,7 +185,6 @@ macro_rules! settings {
                 usage: Use::$usage,
                 is_required: <$type>::IS_REQUIRED,
                 choices: <$type>::CHOICES,
-                since: 0 $(+ $version)?,
             }),*];
 
             /// Records the faults of all fields.

@@ -1,7 +1,7 @@
 //! Converts between the sink of an event streaming and a target.
 
 use causeway_api::bus_rule::{ParameterSettings, TargetSettings};
-use causeway_bus::settings::{MAXIMUM_CONCURRENCY, OPTIONS_SINCE};
+use causeway_bus::settings::MAXIMUM_CONCURRENCY;
 use causeway_bus::status::target_types;
 use causeway_core::bus::same_key;
 use serde_json::{Map, Value, json};
@@ -49,14 +49,8 @@ pub(super) fn expect_own_key(members: Members<'_>) -> Result<(), Fault> {
     }
 }
 
-/// Reads a sink with its run options, for a cluster of this version. Also returns its outline for [`export`], which has
-/// no value of a parameter.
-pub(super) fn import(
-    name: &str,
-    sink: &Value,
-    run: Members<'_>,
-    version: u16,
-) -> Result<(TargetSettings, Value), Fault> {
+/// Reads a sink with its run options. Also returns its outline for [`export`], which has no value of a parameter.
+pub(super) fn import(name: &str, sink: &Value, run: Members<'_>) -> Result<(TargetSettings, Value), Fault> {
     let inner = name.trim_start_matches("Sink").trim_end_matches("Parameters");
     let kind =
         SINKS.iter().find(|(known, _)| same_key(known, inner)).map_or(inner, |(_, kind)| kind).to_ascii_lowercase();
@@ -78,10 +72,9 @@ pub(super) fn import(
         let text = if value.is_object() { form.text("Value") } else { Members(sink).text(member) };
         let is_constant = form.text("Form").is_none_or(|form| form.eq_ignore_ascii_case("CONSTANT"));
         let is_one_of = |names: &[&str]| names.iter().any(|name| same_key(name, member));
-        let is_new = version >= OPTIONS_SINCE
-            && (is_one_of(&["Timeout"]) && text.as_deref() != Some("0")
-                || kind == "kafka" && is_one_of(&["CompressionType"]));
-        if is_one_of(&KEPT) && !is_new || is_one_of(unused) || text.is_none() && is_constant {
+        let takes_effect = is_one_of(&["Timeout"]) && text.as_deref() != Some("0")
+            || kind == "kafka" && is_one_of(&["CompressionType"]);
+        if is_one_of(&KEPT) && !takes_effect || is_one_of(unused) || text.is_none() && is_constant {
             let is_secret = is_one_of(&["InstancePassword"]) && text.is_some();
             outline.extend((!is_secret).then(|| (member.clone(), value.clone())));
             continue;
@@ -105,9 +98,7 @@ pub(super) fn import(
     .settings;
     target.events_per_second =
         run.number("Throttling")?.and_then(|limit| u32::try_from(limit).ok()).filter(|limit| *limit > 0);
-    if version >= OPTIONS_SINCE {
-        apply_run_options(&mut target, run)?;
-    }
+    apply_run_options(&mut target, run)?;
     Ok((target, json!({ name: outline })))
 }
 

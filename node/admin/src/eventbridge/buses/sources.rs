@@ -7,7 +7,7 @@ use causeway_api::bus_source::{
 };
 use causeway_api::expected::reworded;
 use causeway_bus::Account;
-use causeway_bus::settings::{OPTIONS_SINCE, shown_source};
+use causeway_bus::settings::shown_source;
 use causeway_core::bus::{Object, ObjectId, Origin, ReaderId, Setting, SourceSpec, Stored};
 use causeway_core::delivery::ErrorsTolerance;
 use causeway_core::name::Name;
@@ -156,7 +156,7 @@ impl Action<'_> {
         let before = self.source(&view).ok().map(|before| &before.spec.origin);
         keep_start(sent.get(ROCKETMQ), request.rocketmq.as_mut(), before);
         let spec = self.checker(&view).source(&request).map_err(|faults| refused("EventSource", &faults))?;
-        let resets = u32::from(asks_for_reset(&view, before, Some(&spec.origin)));
+        let resets = u32::from(asks_for_reset(before, Some(&spec.origin)));
         let mut spec = SourceSpec { annotation: annotation(sent)?, ..spec };
         spec.extensions.options.resets += resets;
         let arn = Account::of_bus(&view, &spec.bus).source_arn(&spec.bus, &spec.name);
@@ -177,8 +177,6 @@ impl Action<'_> {
     ) -> Result<Map<String, Value>, Fault> {
         let required =
             |name: &str| given.text(name).ok_or_else(|| invalid(format_args!("{kind}.{name} is mandatory.")));
-        // Earlier releases take these, and ignore them.
-        let option = |name: &str| given.text(name).filter(|_| self.state().cluster_version >= OPTIONS_SINCE);
         match kind {
             ROCKETMQ => {
                 let mut members = given.only(&ROCKETMQ_MEMBERS);
@@ -197,7 +195,7 @@ impl Action<'_> {
                 request.rocketmq = Some(RocketmqSourceSettings {
                     tag,
                     sql,
-                    group: option("GroupID"),
+                    group: given.text("GroupID"),
                     start: start(&source)?.unwrap_or(StartPosition::Latest),
                     body_format: given.text("BodyDataType").as_deref().map(body_format).transpose()?,
                     ..RocketmqSourceSettings::new(found.source.to_string(), required("Topic")?)
@@ -216,9 +214,12 @@ impl Action<'_> {
                 };
                 request.kafka = Some(KafkaSourceSettings {
                     start,
-                    body_format: option("ValueDataType").map(|text| format_in("ValueDataType", &text)).transpose()?,
-                    group: option("ConsumerGroup"),
-                    region: option("RegionId"),
+                    body_format: given
+                        .text("ValueDataType")
+                        .map(|text| format_in("ValueDataType", &text))
+                        .transpose()?,
+                    group: given.text("ConsumerGroup"),
+                    region: given.text("RegionId"),
                     ..KafkaSourceSettings::new(required("InstanceId")?, required("Topic")?)
                 });
                 Ok(given.only(&KAFKA_MEMBERS))
@@ -317,11 +318,9 @@ pub(super) fn keep_start(sent: Option<&Value>, new: Option<&mut RocketmqSourceSe
 }
 
 /// True if a change names another `Offset` for the topic that a source reads.
-pub(super) fn asks_for_reset(view: &State, before: Option<&Origin>, new: Option<&Origin>) -> bool {
+pub(super) fn asks_for_reset(before: Option<&Origin>, new: Option<&Origin>) -> bool {
     let is_other = |(before, new): (&Origin, &Origin)| before.shares_positions(new) && before.start() != new.start();
-    view.cluster_version >= OPTIONS_SINCE
-        && before.and_then(Origin::topic).is_some()
-        && before.zip(new).is_some_and(is_other)
+    before.and_then(Origin::topic).is_some() && before.zip(new).is_some_and(is_other)
 }
 
 fn external_type(parameters: &str) -> &'static str {

@@ -15,9 +15,6 @@ use super::Identity;
 use crate::http::answer::Error;
 use crate::http::scope::{letters_of_link, topics_of_link};
 
-/// Version of the command set from which a link leaves such topics out by itself.
-pub(crate) const LIMITED_LINKS_SINCE: u16 = 8;
-
 impl Identity {
     /// None for a user without limits.
     pub(crate) fn foreign_events(&self, whole: &State) -> Option<ForeignEvents> {
@@ -59,8 +56,8 @@ impl Identity {
         let is_new = |topic: &str| {
             before.is_none_or(|before| !before.selects(topic) || before.options_for(topic) != link.options_for(topic))
         };
-        let copied = whole.streams_of_link(&link.name).filter_map(|stream| Some(stream.link.as_ref()?.topic.as_str()));
-        let mut topics = copied.chain(events.names().filter(|_| whole.cluster_version < LIMITED_LINKS_SINCE));
+        let mut topics =
+            whole.streams_of_link(&link.name).filter_map(|stream| Some(stream.link.as_ref()?.topic.as_str()));
         let foreign = topics.find(|topic| link.selects(topic) && events.is_touched(link, topic) && is_new(topic));
         foreign.map_or(Ok(()), |topic| Err(self.lacks_events(&link.source, topic)))
     }

@@ -59,10 +59,9 @@ fn was_open(facts: &Facts<'_>) -> Option<bool> {
 }
 
 /// Command that has to precede the failover to a standby that may be open: reading too much is better than leaving
-/// messages behind. None while an upgrade is not finished, which must not prevent the failover.
+/// messages behind.
 pub(crate) fn copy_back(facts: &Facts<'_>) -> Option<Command> {
-    let command = Command::CopyBack { link: facts.link.spec.name.clone() };
-    (was_open(facts) != Some(false) && command.since() <= facts.asker.whole.cluster_version).then_some(command)
+    (was_open(facts) != Some(false)).then(|| Command::CopyBack { link: facts.link.spec.name.clone() })
 }
 
 fn cost(Facts { asker, link, node, instances, .. }: &Facts<'_>) -> Option<FollowerCost> {

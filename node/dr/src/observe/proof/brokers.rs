@@ -8,7 +8,9 @@ use causeway_core::link::Link;
 use causeway_core::name::Name;
 use causeway_core::state::State;
 use causeway_replication::namespace;
-use causeway_rocketmq::{BrokerSettings, Class, Client, Durability, Error, GroupUse, PROBE_TOPIC, Permission, Probe};
+use causeway_rocketmq::{
+    BrokerSettings, Class, Client, Durability, Error, GroupUse, PROBE_TOPIC, Permission, Probe, TIMERS,
+};
 use causeway_runtime::application_groups::open_at;
 use causeway_runtime::connections::ClientPool;
 use causeway_runtime::group_names::{GroupNames, is_kept};
@@ -22,7 +24,6 @@ use crate::links::routes::Tables;
 use crate::text::named;
 
 const PERMISSION: &str = "brokerPermission";
-const TIMERS: &str = "timerWheelEnable";
 const CREATES_GROUPS: &str = "autoCreateSubscriptionGroup";
 
 /// A setting that only brokers with batches of topics have. Their version is costly to ask for.

@@ -51,7 +51,6 @@ struct Setting {
     /// Without its homes.
     link: Link,
     versions: [Option<u64>; 2],
-    cluster_version: u16,
     masters: [Vec<Arc<str>>; 2],
     left_out: BTreeSet<GroupTopic>,
 }
@@ -75,7 +74,6 @@ impl DueGroups {
         let setting = Setting {
             link: Link { homes: SharedMap::default(), ..link.clone() },
             versions: [way.0, way.1].map(|instance| view.connection_version(instance)),
-            cluster_version: view.cluster_version,
             masters: [ends.source_brokers.clone(), ends.target_brokers.clone()],
             left_out: scope.left_out.clone(),
         };
