@@ -29,10 +29,10 @@ thread_local! {
     static NETWORK: RefCell<Option<Rc<dyn Network>>> = const { RefCell::new(None) };
 }
 
-/// Installs the network of this thread; `None` for the real one.
+/// Installs the network of this thread.
 #[cfg(feature = "simulation")]
-pub fn set_network(network: Option<Rc<dyn Network>>) {
-    NETWORK.set(network);
+pub fn set_network(network: Rc<dyn Network>) {
+    NETWORK.set(Some(network));
 }
 
 #[inline]

@@ -34,8 +34,6 @@ pub mod readiness;
 pub mod roll_call;
 pub mod settings;
 pub mod settings_sync;
-#[cfg(test)]
-mod simulation;
 pub mod sites;
 pub mod stranded;
 pub mod summary;

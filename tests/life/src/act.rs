@@ -15,6 +15,10 @@ pub(crate) enum Argument {
     Link,
     Count,
     RouteSeconds,
+    /// All values mean the same one, unless an instance has two.
+    NameServers,
+    /// A step of a switchover.
+    Phase,
 }
 
 pub(crate) const INSTANCES: [&str; 3] = ["qingdao", "hohhot", "shanghai"];
@@ -35,6 +39,8 @@ impl Argument {
             Self::Link => &["first", "second"],
             Self::Count => &["1", "4", "12", "40"],
             Self::RouteSeconds => &["12", "0", "default"],
+            Self::NameServers => &["first", "second", "both"],
+            Self::Phase => &["closing", "draining", "opening"],
         }
     }
 }
@@ -104,6 +110,22 @@ acts! {
     ChangePassword 2 (At);
     /// Between the nodes and an instance. Applications still reach it.
     CutLine 1 (At);
+    /// The same for one broker.
+    CutBroker 1 (At, Broker);
+    /// The broker refuses messages until `repair`.
+    FillDisk 1 (At, Broker);
+    BackUp 1 (At);
+    /// Only at a standby, which may be a lost primary.
+    RestoreBackup 1 (At);
+
+    /// Neither nodes nor brokers reach it until `repair`.
+    CutNameServer 1 (At, NameServers);
+    /// It starts empty with `repair`.
+    KillNameServer 1 (At, NameServers);
+    /// It restarts, and no broker reaches it until `repair`.
+    EmptyNameServer 1 (At, NameServers);
+    /// It misses the next change of each topic's permission, as after a race of two registrations. This is no outage.
+    StaleNameServer 1 (At, NameServers);
 
     KillNode 1 (Node);
     RestartNode 1 (Node);
@@ -117,6 +139,10 @@ acts! {
     Switchover 8 (Link, RouteSeconds);
     /// Does not wait for the end.
     BeginSwitchover 3 (Link, RouteSeconds);
+    /// Begins one with a short deadline, and waits for this step.
+    SwitchoverUntil 2 (Phase);
+    /// Waits for the end of a failover or of `switchover-until`, also during outages.
+    AwaitEnd 1 ();
     Abort 3 ();
     Failover 4 (Link);
     CopyDivergence 2 ();
@@ -155,6 +181,10 @@ impl Act {
             LoseInstance | CutLine => &[Failover, SiteFailover],
             Switchover => &[MoveGroup],
             BeginSwitchover => &[Abort],
+            SwitchoverUntil => &[KillBroker, CutBroker, FillDisk, CutNameServer, KillNameServer, EmptyNameServer],
+            CutBroker | FillDisk | CutNameServer | KillNameServer | EmptyNameServer => &[AwaitEnd, Failover, Repair],
+            StaleNameServer => &[Switchover, Failover],
+            BackUp => &[RestoreBackup],
             Failover => &[Repair, CopyDivergence, DropDivergence],
             PauseLink => &[ResumeLink],
             StartDrill => &[EndDrill],

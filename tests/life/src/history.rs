@@ -42,13 +42,15 @@ pub(crate) enum Feature {
     FarNodes,
     /// Partitions that read a standby are dormant, as in a large cluster.
     Dormant,
+    /// Each instance has two.
+    TwoNameServers,
 }
 
 /// The instance that can be hosted.
 const HOSTED: usize = 1;
 
 /// Features of the seeds with a remainder by twelve. They draw no random number, so other seeds keep their histories.
-const BY_SEED: [(Feature, u64); 7] = [
+const BY_SEED: [(Feature, u64); 11] = [
     (Feature::LargeTables, 2),
     (Feature::LargeTables, 5),
     (Feature::FarNodes, 5),
@@ -56,6 +58,10 @@ const BY_SEED: [(Feature, u64); 7] = [
     (Feature::Dormant, 8),
     (Feature::Dormant, 9),
     (Feature::Hosted, 11),
+    (Feature::TwoNameServers, 1),
+    (Feature::TwoNameServers, 4),
+    (Feature::TwoNameServers, 7),
+    (Feature::TwoNameServers, 10),
 ];
 
 /// Features that a link with a hosted instance refuses.
@@ -110,6 +116,11 @@ impl Setup {
 
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
+    }
+
+    /// Number of name servers of each instance.
+    pub(crate) fn name_servers(&self) -> usize {
+        1 + usize::from(self.has(Feature::TwoNameServers))
     }
 
     /// True if an instance runs 4.9.

@@ -1,11 +1,13 @@
 //! Lives through a history in either world.
 //!
 //! `setup` builds a cluster with some messages and groups. Each step is then done by `applications`, `topics`,
-//! `machines`, `operations` or `moves`. At the end all outages are repaired, the `operator` follows the advice until
-//! every link is ready, and a last switchover has to work. Then all groups consume what they can get.
+//! `machines`, `servers`, `operations`, `moves` or `endings`. At the end all outages are repaired, the `operator`
+//! follows the advice until every link is ready, and a last switchover has to work. Then all groups consume what they
+//! can get.
 
 mod applications;
 pub(crate) mod churn;
+mod endings;
 mod hosted;
 mod links;
 mod machines;
@@ -13,6 +15,7 @@ mod moves;
 mod operations;
 mod operator;
 mod producer;
+mod servers;
 mod setup;
 mod topics;
 
@@ -22,6 +25,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use self::applications::Consumer;
+use self::endings::Move;
 use self::links::Links;
 use self::producer::Producer;
 use crate::act::{Act, Argument, BROKERS, INSTANCES, TOPICS};
@@ -30,7 +34,7 @@ use crate::history::{History, Setup, Step};
 use crate::ledger::{Contents, Ids, Ledger, id_of};
 use crate::outcome::{Checked, Checker, Outcome};
 use crate::wire::{Queue, Wire};
-use crate::world::{InstanceAddresses, World};
+use crate::world::{Fault, InstanceAddresses, Server, World};
 
 /// The topic of the bus, and the one to which its target delivers.
 const EVENTS: &str = "CAUSEWAY_BUS_shop";
@@ -52,6 +56,10 @@ struct Instance {
     addresses: InstanceAddresses,
     brokers: [BrokerState; BROKERS.len()],
     is_cut: bool,
+    /// Faults of single servers, until the next repair.
+    faults: BTreeMap<Server, Fault>,
+    /// Brokers that have a backup.
+    backed_up: Vec<usize>,
     /// Versions of Causeway's password, at the brokers and at the nodes.
     password: u32,
     known_password: u32,
@@ -61,6 +69,17 @@ struct Instance {
     has_expired: bool,
     /// True while its administrator puts off the reset of offsets from before a loss.
     has_old_offsets: bool,
+}
+
+impl Instance {
+    /// False if the nodes can use none of its servers, whatever their state.
+    fn is_reached(&self) -> bool {
+        !self.is_cut && self.password == self.known_password
+    }
+
+    fn failing_servers(&self) -> usize {
+        self.faults.len() + self.brokers.iter().filter(|state| **state == BrokerState::Down).count()
+    }
 }
 
 struct Life {
@@ -85,6 +104,10 @@ struct Life {
     settled_at: Instant,
     /// True once a move may have left topics open: it was aborted, or could not know them. Readiness has to tell.
     may_miss_topics: bool,
+    /// The move that `await-end` judges.
+    last_move: Option<Move>,
+    /// Links that were seen at rest while their standby was unfit, with that standby.
+    unfit: BTreeSet<(String, usize)>,
 }
 
 pub(crate) async fn live(world: Box<dyn World>, history: History) -> Outcome {
@@ -116,7 +139,9 @@ impl Life {
     async fn take(&mut self, step: &Step) -> Checked<bool> {
         use Act::*;
         self.read_links().await;
+        self.check_closing()?;
         self.observe().await?;
+        self.last_move.take_if(|_| !endings::keeps_move(step.act));
         let [topic, group, route_seconds] =
             [Argument::Topic, Argument::Group, Argument::RouteSeconds].map(|kind| step.value(kind));
         let [broker, node, link] = [Argument::Broker, Argument::Node, Argument::Link].map(|kind| step.index(kind));
@@ -150,13 +175,23 @@ impl Life {
             PromoteSlave => self.promote_slave(at, broker, count).await?,
             ChangePassword => self.change_password(at).await,
             CutLine => self.set_cut(at, true),
+            CutBroker => self.spoil_broker(at, broker, Fault::Cut),
+            FillDisk => self.spoil_broker(at, broker, Fault::Full),
+            BackUp => self.back_up(at).await,
+            RestoreBackup => self.restore_backup(at).await,
+            CutNameServer => self.spoil_name_servers(at, step, Fault::Cut),
+            KillNameServer => self.spoil_name_servers(at, step, Fault::Down),
+            EmptyNameServer => self.spoil_name_servers(at, step, Fault::Empty),
+            StaleNameServer => self.spoil_name_servers(at, step, Fault::Stale),
             KillNode | RestartNode | FreezeNode | IsolateNode | ReplaceNode => self.strike_node(node, step.act).await,
             Repair => self.repair().await,
 
             FollowAdvice => self.follow_advice(30).await?.has_acted,
             Switchover => self.switch_over(link, route_seconds).await?,
-            BeginSwitchover => self.begin_switchover(link, route_seconds).await.is_ok(),
-            Failover => self.fail_over(&self.links.movable(link)).await,
+            BeginSwitchover => self.begin_switchover(link, route_seconds, None).await.is_ok(),
+            SwitchoverUntil => self.switch_until(step.value(Argument::Phase)).await?,
+            AwaitEnd => self.await_end().await?,
+            Failover => self.fail_over(&self.links.movable(link)).await?,
             CopyDivergence | DropDivergence => self.decide(step.act == DropDivergence).await?,
             SiteSwitchover | SiteFailover | SiteAbort | SiteRetry | SiteSkip => self.operate_site(step.act).await,
             Abort | PauseLink | ResumeLink | Refill | FollowGroup | SyncSettings | StartDrill | EndDrill => {
@@ -178,6 +213,7 @@ impl Life {
             self.run_consumers().await;
             if second % 5 == 4 {
                 self.read_links().await;
+                self.check_closing()?;
             }
             self.check_primaries().await?;
             sleep_until(next).await;
@@ -293,9 +329,7 @@ impl Life {
     }
 
     fn has_outage(&self) -> bool {
-        let is_out =
-            |at: &Instance| at.is_cut || at.password != at.known_password || at.brokers.contains(&BrokerState::Down);
-        self.node_away.is_some() || self.instances.iter().any(is_out)
+        self.node_away.is_some() || self.instances.iter().any(|at| !at.is_reached() || at.failing_servers() > 0)
     }
 
     fn is_settled(&self) -> bool {

@@ -102,6 +102,8 @@ fn preparation(act: Act) -> &'static [Act] {
         Repair | SiteFailover => &[CutLine],
         FollowAdvice | ResumeLink => &[PauseLink],
         Abort => &[BeginSwitchover],
+        AwaitEnd => &[SwitchoverUntil],
+        RestoreBackup => &[BackUp],
         CopyDivergence | DropDivergence => &[Failover],
         EndDrill => &[StartDrill],
         StartDrill => &[EndDrill],

@@ -16,11 +16,11 @@ pub(crate) enum Checker {
     Twice,
     /// Messages of one queue keep their order.
     Order,
-    /// Producers are without a queue no longer than the plan said.
+    /// Producers are without a queue no longer than the plan said, and a move ends even if outages last.
     Pause,
-    /// A topic is open at one instance.
+    /// A topic is open at one instance, and a primary that answers is not taken for lost.
     Primary,
-    /// A switchover that readiness allows works.
+    /// A switchover that readiness allows works, and none closes the primary while the standby is unfit.
     Ready,
     /// When faults stop, the advice leads to "ready".
     Advice,

@@ -1,6 +1,7 @@
 //! The real world: three processes of the built binary, and Apache's servers with their own retention.
 //!
-//! Two acts have stand-ins. A slave is a copy of its master's store, and a node that is cut off is frozen.
+//! Two acts have stand-ins. A slave is a copy of its master's store, and a node that is cut off is frozen. Servers
+//! have no [`Fault`]s.
 
 mod line;
 
@@ -19,7 +20,8 @@ use self::line::Line;
 use crate::act::{BROKERS, NODES};
 use crate::history::{Feature, Setup};
 use crate::world::{
-    ADMIN, BrokerChange, CLUSTER, Enrolment, InstanceAddresses, NodeAddresses, NodeChange, World, configuration,
+    ADMIN, BrokerChange, CLUSTER, Enrolment, Fault, InstanceAddresses, NodeAddresses, NodeChange, Server, World,
+    configuration,
 };
 
 struct Real {
@@ -75,15 +77,14 @@ impl World for Real {
         let settings = ClusterSettings {
             name: CLUSTER.to_owned(),
             timers: true,
+            name_servers: self.setup.name_servers(),
             acl,
             ..ClusterSettings::several_masters(version)
         };
         Box::pin(async {
             let (cluster, line) = (Cluster::start(settings.ageing()), Line::start().await);
-            let addresses = InstanceAddresses {
-                name_server: cluster.name_servers().remove(0),
-                proxy: Some(line.address.to_string()),
-            };
+            let addresses =
+                InstanceAddresses { name_servers: cluster.name_servers(), proxy: Some(line.address.to_string()) };
             self.instances.push((cluster, line));
             addresses
         })
@@ -99,7 +100,9 @@ impl World for Real {
             cluster.add_master(BROKERS[index]);
             return Box::pin(ready(()));
         };
-        let (store, copy) = (broker.store().to_owned(), broker.store().with_extension("slave"));
+        let is_backup = matches!(change, BrokerChange::BackUp | BrokerChange::Restore);
+        let store = broker.store().to_owned();
+        let copy = store.with_extension(if is_backup { "backup" } else { "slave" });
         match change {
             BrokerChange::Start => broker.start(),
             BrokerChange::Stop => broker.stop(),
@@ -108,12 +111,17 @@ impl World for Real {
                 self.closed.remove(&(instance, index));
                 fs::remove_dir_all(store).unwrap();
             }
-            BrokerChange::CopyStore => {
+            BrokerChange::CopyStore | BrokerChange::BackUp => {
+                if copy.exists() {
+                    fs::remove_dir_all(&copy).unwrap();
+                }
                 broker.pause();
                 succeeded(&Command::new("cp").args(["-a", "--sparse=always"]).args([store, copy]).output().unwrap());
                 broker.resume();
             }
-            BrokerChange::UseCopy => fs::remove_dir_all(&store).and_then(|()| fs::rename(copy, store)).unwrap(),
+            BrokerChange::UseCopy | BrokerChange::Restore => {
+                fs::remove_dir_all(&store).and_then(|()| fs::rename(copy, store)).unwrap()
+            }
             BrokerChange::CloseFiles => _ = self.closed.insert((instance, index), cluster.admin().close_files(index)),
             BrokerChange::Expire => {
                 let admin = cluster.admin();
@@ -125,6 +133,10 @@ impl World for Real {
 
     fn set_cut(&mut self, instance: usize, is_cut: bool) {
         self.instances[instance].1.is_cut.send_replace(is_cut);
+    }
+
+    fn set_fault(&mut self, _: usize, _: Server, _: Option<Fault>) -> bool {
+        false
     }
 
     fn node_addresses(&self, node: usize) -> NodeAddresses {

@@ -5,6 +5,7 @@
 
 mod broker;
 mod defect;
+pub(crate) mod meter;
 mod name_server;
 mod network;
 mod scheduler;
@@ -32,7 +33,9 @@ use self::network::{Host, Network};
 use self::scheduler::{Order, Orders};
 use crate::act::{BROKERS, NODES};
 use crate::history::{Feature, Setup};
-use crate::world::{BrokerChange, Enrolment, InstanceAddresses, NodeAddresses, NodeChange, World, configuration};
+use crate::world::{
+    BrokerChange, Enrolment, Fault, InstanceAddresses, NodeAddresses, NodeChange, Server, World, configuration,
+};
 
 /// Time that a process needs to start.
 const START_TIME: Duration = Duration::from_secs(1);
@@ -43,14 +46,21 @@ struct Simulated {
     folder: PathBuf,
     network: Rc<Network>,
     orders: Rc<Orders>,
-    instances: Vec<Vec<Machine>>,
+    instances: Vec<Vec<Machine<Broker>>>,
+    name_servers: Vec<Vec<Machine<NameServer>>>,
     /// Asks a node to stop. It drops the inner sender when it has.
     stops: [Option<oneshot::Sender<oneshot::Sender<()>>>; 3],
 }
 
-struct Machine {
-    broker: Rc<RefCell<Broker>>,
+struct Machine<T> {
+    server: Rc<RefCell<T>>,
     process: Option<JoinHandle<()>>,
+}
+
+impl<T> Machine<T> {
+    fn new(server: T) -> Self {
+        Self { server: Rc::new(RefCell::new(server)), process: None }
+    }
 }
 
 /// Runs `main` in a new world. Call it once in a process: libraries count some of their seeds in static variables.
@@ -69,11 +79,19 @@ where
         system::set_seed(setup.seed);
         system::set_elapsed(Duration::ZERO);
         let (network, orders) = (Rc::new(Network::default()), Rc::new(Orders::default()));
-        causeway_host::simulation::set_network(Some(network.clone()));
+        causeway_host::simulation::set_network(network.clone());
         let round_trip = Duration::from_millis(if setup.has(Feature::SlowLines) { 80 } else { 20 });
-        let (instances, stops) = Default::default();
-        let world =
-            Simulated { setup, defect, folder, network: network.clone(), orders: orders.clone(), instances, stops };
+        let (instances, name_servers, stops) = Default::default();
+        let world = Simulated {
+            setup,
+            defect,
+            folder,
+            network: network.clone(),
+            orders: orders.clone(),
+            instances,
+            name_servers,
+            stops,
+        };
         scheduler::run(&network, &orders, round_trip, main(Box::new(world)))
     };
     // A new thread has not drawn the keys of its hash maps yet.
@@ -84,31 +102,53 @@ fn address(port: usize) -> SocketAddr {
     ([127, 0, 0, 1], port as u16).into()
 }
 
+fn name_server_address(instance: usize, index: usize) -> SocketAddr {
+    address(10_000 + 100 * instance + 50 * index)
+}
+
+impl Simulated {
+    fn set_name_server(&mut self, instance: usize, index: usize, fault: Option<Fault>) {
+        let Machine { server, process } = &mut self.name_servers[instance][index];
+        let address = name_server_address(instance, index);
+        server.borrow_mut().set_fault(fault);
+        self.network.set_server_cut(address, fault == Some(Fault::Cut));
+        if fault == Some(Fault::Down) {
+            process.take().unwrap().abort();
+        } else if process.is_none() {
+            let incoming = self.network.listen_as(Host::Instance(instance), address);
+            *process = Some(spawn_local(serve::name_server(Rc::clone(server), incoming)));
+        }
+    }
+}
+
 impl World for Simulated {
     fn add_instance(&mut self) -> LocalBoxFuture<'_, InstanceAddresses> {
-        let (instance, name_server) = (self.instances.len(), Rc::new(RefCell::new(NameServer::default())));
+        let (instance, indexes) = (self.instances.len(), 0..self.setup.name_servers());
+        let name_servers = Vec::from_iter(indexes.clone().map(|_| Machine::new(NameServer::default())));
         let port = 10_000 + 100 * instance;
         let machines = BROKERS.iter().zip(1..).map(|(name, number)| {
-            let broker = Broker::new(name, address(port + number), (&self.setup, instance), &name_server);
-            Machine { broker: Rc::new(RefCell::new(broker)), process: None }
+            let name_servers = name_servers.iter().map(|machine| Rc::clone(&machine.server)).collect();
+            Machine::new(Broker::new(name, address(port + number), (&self.setup, instance), name_servers))
         });
         self.instances.push(machines.collect());
-        spawn_local(serve::name_server(name_server, self.network.listen_as(Host::Instance(instance), address(port))));
+        self.name_servers.push(name_servers);
+        indexes.clone().for_each(|index| self.set_name_server(instance, index, None));
         Box::pin(async move {
             for broker in 0..2 {
                 self.change_broker(instance, broker, BrokerChange::Start).await;
             }
-            InstanceAddresses { name_server: address(port).to_string(), proxy: None }
+            let name_servers = indexes.map(|index| name_server_address(instance, index).to_string()).collect();
+            InstanceAddresses { name_servers, proxy: None }
         })
     }
 
     fn broker_address(&self, instance: usize, broker: usize) -> String {
-        self.instances[instance][broker].broker.borrow().address.to_string()
+        self.instances[instance][broker].server.borrow().address.to_string()
     }
 
     fn change_broker(&mut self, instance: usize, broker: usize, change: BrokerChange) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
-            let Machine { broker, process } = &mut self.instances[instance][broker];
+            let Machine { server: broker, process } = &mut self.instances[instance][broker];
             match change {
                 BrokerChange::Start => {
                     sleep(START_TIME).await;
@@ -124,6 +164,18 @@ impl World for Simulated {
 
     fn set_cut(&mut self, instance: usize, is_cut: bool) {
         self.network.set_cut(Host::Instance(instance), is_cut);
+    }
+
+    fn set_fault(&mut self, instance: usize, server: Server, fault: Option<Fault>) -> bool {
+        match server {
+            Server::Broker(index) => {
+                let mut broker = self.instances[instance][index].server.borrow_mut();
+                broker.is_full = fault == Some(Fault::Full);
+                self.network.set_server_cut(broker.address, fault == Some(Fault::Cut));
+            }
+            Server::NameServer(index) => self.set_name_server(instance, index, fault),
+        }
+        true
     }
 
     fn node_addresses(&self, node: usize) -> NodeAddresses {

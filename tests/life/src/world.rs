@@ -24,9 +24,29 @@ pub(crate) enum BrokerChange {
     CopyStore,
     /// Gives that copy to a broker that does not run.
     UseCopy,
+    /// Copies the store, and replaces an earlier backup.
+    BackUp,
+    /// Gives the backup to a broker that does not run.
+    Restore,
     CloseFiles,
     /// Lets retention delete the closed files; all files if none is closed.
     Expire,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Server {
+    Broker(usize),
+    NameServer(usize),
+}
+
+/// A fault of one server. [`Act`](crate::act::Act) describes each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Cut,
+    Full,
+    Down,
+    Empty,
+    Stale,
 }
 
 #[derive(Debug, Clone)]
@@ -59,7 +79,7 @@ pub(crate) struct NodeAddresses {
 
 #[derive(Debug, Clone)]
 pub(crate) struct InstanceAddresses {
-    pub(crate) name_server: String,
+    pub(crate) name_servers: Vec<String>,
     /// The HTTP proxy through which nodes have to connect.
     pub(crate) proxy: Option<String>,
 }
@@ -74,6 +94,9 @@ pub(crate) trait World {
 
     /// Cuts or repairs the line between all nodes and an instance.
     fn set_cut(&mut self, instance: usize, is_cut: bool);
+
+    /// Begins or ends a fault. Returns false if this world has no such faults.
+    fn set_fault(&mut self, instance: usize, server: Server, fault: Option<Fault>) -> bool;
 
     fn node_addresses(&self, node: usize) -> NodeAddresses;
 

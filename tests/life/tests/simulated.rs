@@ -37,13 +37,60 @@ fn random_histories_pass() {
 
 /// Without optimisation, all of them take 25 minutes. The soak in docs/contributing.md checks all.
 #[test]
-fn a_third_of_the_histories_of_mended_faults_pass() {
-    passed(with_files("check", "histories", 3));
+fn a_ninth_of_the_histories_of_mended_faults_pass() {
+    passed(with_files("check", "histories", 9));
 }
 
 #[test]
 fn histories_of_the_scenarios_pass() {
     passed(with_files("search --seeds 2 --scenarios", "scenarios", 1));
+}
+
+/// Passes only if every step takes place. Returns the log.
+#[track_caller]
+fn lived(history: &str) -> String {
+    let log = passed(with_history(history, "replay --log=causeway_life=info"));
+    assert!(!log.contains("did not take place"), "{log}");
+    log
+}
+
+#[test]
+fn a_switchover_repairs_stale_routes_after_the_standby_returned_from_a_backup() {
+    lived(
+        "seed 1 two-name-servers
+         back-up standby +0
+         send orders 12 +2
+         restore-backup standby +0
+         stale-name-server primary first +0
+         stale-name-server standby second +0",
+    );
+}
+
+#[test]
+fn a_switchover_to_a_full_broker_turns_back_at_its_deadline() {
+    let log = lived(
+        "seed 1 two-name-servers
+         switchover-until draining +0
+         fill-disk standby broker-a +0
+         cut-broker primary broker-b +0
+         await-end +0
+         repair +0
+         await-end +0",
+    );
+    assert!(log.contains("ends at qingdao") && log.contains(r#""cause":"deadline""#), "{log}");
+}
+
+#[test]
+fn a_failover_ends_while_name_servers_fail() {
+    let log = lived(
+        "seed 1 two-name-servers
+         cut-name-server primary first +0
+         empty-name-server primary second +0
+         kill-name-server standby first +0
+         failover first +0
+         await-end +0",
+    );
+    assert!(log.contains("ends at hohhot"), "{log}");
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub(super) fn password(version: u32) -> String {
 }
 
 impl Life {
-    async fn start_broker(&mut self, at: usize, broker: usize) {
+    pub(super) async fn start_broker(&mut self, at: usize, broker: usize) {
         self.world.change_broker(at, broker, BrokerChange::Start).await;
         self.instances[at].brokers[broker] = BrokerState::Running;
         self.excuse_restored_offsets(at, broker).await;
@@ -232,6 +232,7 @@ impl Life {
         }
         for (at, name) in INSTANCES.iter().enumerate().take(self.instances.len()) {
             self.set_cut(at, false);
+            self.mend_servers(at);
             while let Some(broker) = self.instances[at].brokers.iter().position(|state| *state == BrokerState::Down) {
                 self.start_broker(at, broker).await;
             }

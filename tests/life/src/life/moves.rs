@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Life;
+use super::endings::Move;
 use super::links::{Link, Links, OWN_LINK};
 use crate::act::{Act, BROKERS, INSTANCES};
 use crate::api::{Answer, items, text};
@@ -50,7 +51,7 @@ impl Life {
     }
 
     /// Accepts the skipped messages that the plan counts, and uses no force. Returns the plan.
-    pub(super) async fn begin_switchover(&mut self, link: usize, route_seconds: &str) -> Answer {
+    pub(super) async fn begin_switchover(&mut self, link: usize, route_seconds: &str, deadline: Option<u64>) -> Answer {
         let Link { name, primary, standby, .. } = self.links.movable(link);
         if self.setup.hosted() == Some(primary) {
             // As the plan asks.
@@ -58,6 +59,7 @@ impl Life {
         }
         let mut path = format!("links/{name}:switchover?to={}", INSTANCES[standby]);
         path.extend(route_seconds.parse().map(|seconds: u32| format!("&route_seconds={seconds}")));
+        path.extend(deadline.map(|seconds| format!("&deadline_seconds={seconds}")));
         let plan = self.api.post(&format!("{path}&dry_run=true")).await?;
         tracing::info!("  plan: {} {}", plan["loss"], kinds(&plan).join(" "));
         let skipped = plan["loss"]["skipped_messages"].as_u64().filter(|skipped| *skipped > 0);
@@ -77,13 +79,13 @@ impl Life {
         for topic in self.topics.clone() {
             pauses.extend((!self.route(topic).await.is_empty()).then_some((topic, None)));
         }
-        let plan = match self.begin_switchover(index, route_seconds).await {
+        let plan = match self.begin_switchover(index, route_seconds, None).await {
             Ok(plan) => plan,
             Err(_) if !is_settled || !self.findings().await.is_empty() => return Ok(false),
             Err(_) => {
                 // Another move may have ended meanwhile.
                 link = self.links.movable(index);
-                let again = self.begin_switchover(index, route_seconds).await;
+                let again = self.begin_switchover(index, route_seconds, None).await;
                 again.or_else(|refusal| {
                     Checker::Ready.fails(format!("{} is ready, and refuses: {refusal}", link.name))
                 })?
@@ -95,6 +97,7 @@ impl Life {
         loop {
             self.pass(1).await?;
             self.read_links().await;
+            self.check_closing()?;
             let (now, mut is_paused) = (self.links.named(&link.name).unwrap(), false);
             for (topic, since) in pauses.iter_mut().filter(|_| is_settled) {
                 // A site can move the topics of other links meanwhile.
@@ -121,14 +124,16 @@ impl Life {
     }
 
     /// Uses force only against a primary that still answers.
-    pub(super) async fn fail_over(&mut self, link: &Link) -> bool {
+    pub(super) async fn fail_over(&mut self, link: &Link) -> Checked<bool> {
         let path = format!("links/{}:failover?to={}&force=true", link.name, INSTANCES[link.standby]);
-        let Ok(plan) = self.api.post(&format!("{path}&dry_run=true")).await else { return false };
+        let Ok(plan) = self.api.post(&format!("{path}&dry_run=true")).await else { return Ok(false) };
         let kinds = kinds(&plan);
         tracing::info!("  plan: {} {kinds:?}", plan["loss"]);
+        self.check_not_taken_for_lost(link, &kinds)?;
         if kinds.contains(&"standby_unusable") || self.api.post(&path).await.is_err() {
-            return false;
+            return Ok(false);
         }
+        self.last_move = Some(Move { link: link.clone(), is_switchover: false, was_settled: false });
         self.accept(&plan["loss"]);
         for warning in items(&plan["findings"]).iter().filter(|finding| finding["kind"] == "groups_elsewhere") {
             let named = self.ledger.groups.iter_mut().filter(|(group, _)| text(&warning["message"]).contains(**group));
@@ -139,7 +144,7 @@ impl Life {
         self.read_links().await;
         let is_known = !plan["loss"]["skipped_messages"].is_null() && !kinds.contains(&"skips_unknown");
         self.after_failover(link.primary, is_known).await;
-        true
+        Ok(true)
     }
 
     /// Copies or drops the messages that a failover left behind. Only those that were listed count as given up.

@@ -189,7 +189,7 @@ impl Life {
             }
             ["link", "stranded", ..] => self.decide(false).await?,
             ["link", "failover", .., "--force"] => {
-                self.instances[link.primary].has_lost_disks && self.fail_over(link).await
+                self.instances[link.primary].has_lost_disks && self.fail_over(link).await?
             }
             ["link", "update", ..] => {
                 match flags("--exclude").pop().filter(|topic| TOPICS.contains(topic) && !self.topics.contains(topic)) {

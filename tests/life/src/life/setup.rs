@@ -38,6 +38,8 @@ impl Life {
             delivered: Default::default(),
             settled_at: Instant::now(),
             may_miss_topics: false,
+            last_move: None,
+            unfit: Default::default(),
         };
         for node in 1..NODES.len() {
             let (peer, token) = (life.world.node_addresses(0).peer, life.join_token().await);
@@ -89,6 +91,8 @@ impl Life {
             addresses,
             brokers,
             is_cut: false,
+            faults: Default::default(),
+            backed_up: Vec::new(),
             password: 0,
             known_password: 0,
             has_lost_disks: false,
@@ -101,7 +105,7 @@ impl Life {
 
     pub(super) fn instance_settings(&self, at: usize) -> Value {
         let (name, instance) = (INSTANCES[at], &self.instances[at]);
-        let mut rocketmq = json!({ "name_servers": [instance.addresses.name_server] });
+        let mut rocketmq = json!({ "name_servers": instance.addresses.name_servers });
         if instance.addresses.proxy.is_some() {
             rocketmq["network"] = name.into();
         }

@@ -7,7 +7,7 @@ use super::{DELIVERIES, Life};
 use crate::act::{Act, TOPICS};
 use crate::history::Feature;
 use crate::outcome::Checked;
-use crate::wire::{CLEAN_EXPIRED_QUEUES, frame};
+use crate::wire::{CLEAN_EXPIRED_QUEUES, Queue, frame};
 use crate::world::BrokerChange;
 
 /// Read queues, write queues and permission of a topic at a broker.
@@ -49,14 +49,22 @@ impl Life {
 
     /// The instances whose own name servers give producers a queue.
     pub(super) async fn open_at(&mut self, topic: &'static str) -> Vec<usize> {
-        let mut open = Vec::new();
+        let (mut open, hosted) = (Vec::new(), self.setup.hosted());
         // A hosted one cannot be closed.
-        for at in self.links.instances().into_iter().filter(|at| self.setup.hosted() != Some(*at)) {
-            let request = frame!(request::GET_ROUTEINFO_BY_TOPIC, topic = topic);
-            let route = self.admin.ask(&self.instances[at].addresses.name_server, request).await;
-            open.extend(route.is_some_and(|route| !writable(&route, topic).is_empty()).then_some(at));
+        for at in self.links.instances().into_iter().filter(|at| hosted != Some(*at)) {
+            open.extend(self.routes(at, topic).await.iter().any(|queues| !queues.is_empty()).then_some(at));
         }
         open
+    }
+
+    /// The writable queues of a topic at each name server that runs.
+    pub(super) async fn routes(&mut self, at: usize, topic: &'static str) -> Vec<Vec<Queue>> {
+        let mut routes = Vec::new();
+        for address in self.name_servers(at) {
+            let route = self.admin.ask(&address, frame!(request::GET_ROUTEINFO_BY_TOPIC, topic = topic)).await;
+            routes.extend(route.map(|route| writable(&route, topic)));
+        }
+        routes
     }
 
     /// Creates this topic at its primary, or another one if it exists.
@@ -179,8 +187,9 @@ impl Life {
         for address in self.addresses(at) {
             self.admin.expect(&address, frame!(request::DELETE_TOPIC_IN_BROKER, topic = topic)).await;
         }
-        let name_server = &self.instances[at].addresses.name_server;
-        self.admin.expect(name_server, frame!(request::DELETE_TOPIC_IN_NAMESRV, topic = topic)).await;
+        for address in self.name_servers(at) {
+            self.admin.expect(&address, frame!(request::DELETE_TOPIC_IN_NAMESRV, topic = topic)).await;
+        }
     }
 
     pub(super) async fn retain(&mut self, at: usize, act: Act) -> bool {

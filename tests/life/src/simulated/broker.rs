@@ -29,7 +29,7 @@ const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
 /// Offsets of groups, by `topic@group` and queue.
 type Offsets = BTreeMap<String, BTreeMap<u32, i64>>;
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Topic {
     pub(super) read_queue_nums: u32,
@@ -62,11 +62,15 @@ pub(super) struct Broker {
     is_old: bool,
     /// Spaces after the table of offsets, in place of other groups.
     padding: usize,
-    name_server: Rc<RefCell<NameServer>>,
+    name_servers: Vec<Rc<RefCell<NameServer>>>,
+    /// Counts the changes of topics and of the permission.
+    version: u64,
     /// Secrets by access key; empty without access control.
     users: BTreeMap<String, String>,
     disk: Disk,
     copy: Disk,
+    backup: Disk,
+    pub(super) is_full: bool,
     offsets: Offsets,
     /// Added to the offsets that consumers get, for a defect.
     pub(super) offset_error: i64,
@@ -82,7 +86,7 @@ impl Broker {
         name: &'static str,
         address: SocketAddr,
         (setup, instance): (&Setup, usize),
-        name_server: &Rc<RefCell<NameServer>>,
+        name_servers: Vec<Rc<RefCell<NameServer>>>,
     ) -> Self {
         Self {
             name,
@@ -90,10 +94,13 @@ impl Broker {
             instance,
             is_old: setup.is_old(instance),
             padding: if setup.has(Feature::LargeTables) { 16 << 10 } else { 0 },
-            name_server: Rc::clone(name_server),
+            name_servers,
+            version: 0,
             users: BTreeMap::from_iter(setup.has(Feature::Passwords).then(|| (ADMIN.0.into(), ADMIN.1.into()))),
             disk: Disk::default(),
             copy: Disk::default(),
+            backup: Disk::default(),
+            is_full: false,
             offsets: Offsets::new(),
             offset_error: 0,
             permission: 6,
@@ -110,10 +117,12 @@ impl Broker {
                 self.disk.offsets = self.offsets.clone();
                 self.change(BrokerChange::Kill);
             }
-            BrokerChange::Kill => self.name_server.borrow_mut().unregister(self.name),
+            BrokerChange::Kill => self.name_servers.iter().for_each(|server| server.borrow_mut().unregister(self.name)),
             BrokerChange::Empty => self.disk = Disk::default(),
             BrokerChange::CopyStore => self.copy = self.disk.clone(),
             BrokerChange::UseCopy => self.disk = std::mem::take(&mut self.copy),
+            BrokerChange::BackUp => self.backup = self.disk.clone(),
+            BrokerChange::Restore => self.disk = std::mem::take(&mut self.backup),
             BrokerChange::CloseFiles => self.disk.store.close_files(),
             BrokerChange::Expire => self.disk.store.expire(self.is_old),
         }
@@ -127,7 +136,7 @@ impl Broker {
             self.ensure_topic(topic, queues);
         }
         self.ensure_group("TOOLS_CONSUMER");
-        self.register();
+        self.register(None);
     }
 
     fn uptime(&self) -> Duration {
@@ -135,20 +144,25 @@ impl Broker {
     }
 
     pub(super) fn tick(&mut self, second: u64) {
-        self.deliver_due();
+        if !self.is_full {
+            self.deliver_due();
+        }
         if second.is_multiple_of(5) {
             self.disk.offsets = self.offsets.clone();
         }
         if second.is_multiple_of(10) {
-            self.register();
+            self.register(None);
         }
     }
 
-    fn register(&self) {
+    fn register(&self, changed: Option<&str>) {
         let listed = |(name, topic): (&String, &Topic)| {
             (name.clone(), Topic { perm: topic.perm & self.permission, ..topic.clone() })
         };
-        self.name_server.borrow_mut().register(self.name, self.address, self.disk.topics.iter().map(listed));
+        for server in &self.name_servers {
+            let topics = self.disk.topics.iter().map(listed);
+            server.borrow_mut().register((self.name, self.address, self.version), topics, changed);
+        }
     }
 
     pub(super) fn disconnect(&mut self, client: SocketAddr) {

@@ -36,6 +36,7 @@ pub(super) struct Network {
     listeners: RefCell<BTreeMap<SocketAddr, (Host, Accepting)>>,
     lines: RefCell<Vec<Weak<Mutex<Line>>>>,
     cut: RefCell<BTreeSet<Host>>,
+    cut_servers: RefCell<BTreeSet<SocketAddr>>,
     last_port: Cell<u16>,
     was_used: Arc<AtomicBool>,
 }
@@ -44,6 +45,8 @@ pub(super) struct Network {
 struct Line {
     /// Client and server.
     hosts: [Host; 2],
+    /// Of the server.
+    address: SocketAddr,
     /// What each of them has sent.
     sent: [Direction; 2],
     is_cut: bool,
@@ -75,18 +78,32 @@ impl Network {
     pub(super) fn set_cut(&self, host: Host, is_cut: bool) {
         self.cut.borrow_mut().retain(|other| *other != host);
         self.cut.borrow_mut().extend(is_cut.then_some(host));
+        self.update_lines();
+    }
+
+    /// Separates one server from all nodes.
+    pub(super) fn set_server_cut(&self, address: SocketAddr, is_cut: bool) {
+        let mut cut = self.cut_servers.borrow_mut();
+        let has_changed = if is_cut { cut.insert(address) } else { cut.remove(&address) };
+        drop(cut);
+        if has_changed {
+            self.update_lines();
+        }
+    }
+
+    fn update_lines(&self) {
         for line in self.lines.borrow().iter().filter_map(Weak::upgrade) {
             let mut line = line.lock().unwrap();
-            line.is_cut = self.is_cut(line.hosts);
+            line.is_cut = self.is_cut(line.hosts, line.address);
             line.sent.iter_mut().for_each(Direction::wake);
         }
     }
 
-    fn is_cut(&self, hosts: [Host; 2]) -> bool {
+    fn is_cut(&self, hosts: [Host; 2], address: SocketAddr) -> bool {
         let cut = self.cut.borrow();
         match hosts {
             [Host::Node(_), Host::Node(_)] => hosts.iter().any(|host| cut.contains(host)),
-            [Host::Node(_), instance] => cut.contains(&instance),
+            [Host::Node(_), instance] => cut.contains(&instance) || self.cut_servers.borrow().contains(&address),
             _ => false,
         }
     }
@@ -100,16 +117,17 @@ impl Network {
 impl simulation::Network for Network {
     fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
         let (listeners, client) = (self.listeners.borrow(), self.current.get());
-        let listener = address.parse().ok().and_then(|address| listeners.get(&address));
-        let (server, accepting) = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
+        let listener = address.parse().ok().and_then(|address| listeners.get_key_value(&address));
+        let (&address, (server, accepting)) = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
         let hosts = [client, *server];
-        let line = Arc::new(Mutex::new(Line { hosts, sent: Default::default(), is_cut: self.is_cut(hosts) }));
+        let is_cut = self.is_cut(hosts, address);
+        let line = Arc::new(Mutex::new(Line { hosts, address, sent: Default::default(), is_cut }));
         self.lines.borrow_mut().retain(|line| line.strong_count() > 0);
         self.lines.borrow_mut().push(Arc::downgrade(&line));
         self.last_port.update(|port| port % u16::MAX + 1);
         let from = (if client == Host::Applications { Ipv4Addr::LOCALHOST } else { NODE_HOST }, self.last_port.get());
         let end = |side| Box::new(End { line: Arc::clone(&line), side, was_used: Arc::clone(&self.was_used) });
-        if accepting.try_send((end(1), from.into())).is_err() && !self.is_cut(hosts) {
+        if accepting.try_send((end(1), from.into())).is_err() && !is_cut {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         Ok(end(0))

@@ -46,7 +46,8 @@ impl Broker {
             UPDATE_BROKER_CONFIG => {
                 let line = str::from_utf8(&asked.body).unwrap();
                 self.permission = line.strip_prefix("brokerPermission=").unwrap().parse().unwrap();
-                self.register();
+                self.version += 1;
+                self.register(None);
             }
             CLEAN_EXPIRED_QUEUES => self.disk.store.clean_expired_queues(),
             UPDATE_ACCOUNT => _ = self.users.insert(field(asked, "accessKey").into(), field(asked, "secretKey").into()),
@@ -137,7 +138,9 @@ impl Broker {
         if let Some(change) = changes.iter().find(|change| !self.is_old && !change.starts_with(['+', '-'])) {
             return Err((response::SYSTEM_ERROR, format!("delete attribute format is wrong: {change}")));
         }
-        let topic = self.ensure_topic(field(asked, "topic"), 0);
+        let name = field(asked, "topic");
+        let before = self.disk.topics.get(name).cloned();
+        let topic = self.ensure_topic(name, 0);
         [topic.read_queue_nums, topic.write_queue_nums, topic.perm] =
             ["readQueueNums", "writeQueueNums", "perm"].map(|name| asked.fields.parse(name).unwrap());
         topic.topic_filter_type = field(asked, "topicFilterType").into();
@@ -145,7 +148,9 @@ impl Broker {
             let added = changes.iter().filter_map(|change| change.strip_prefix('+')?.split_once('='));
             attributes.extend(added.map(|(name, value)| (name.into(), value.into())));
         }
-        self.register();
+        // Brokers of 5.x skip an update that changes nothing.
+        self.version += u64::from(self.is_old || before.as_ref() != self.disk.topics.get(name));
+        self.register(Some(name));
         Ok(())
     }
 
@@ -225,7 +230,7 @@ impl Broker {
             "bootTimestamp": self.started_at.to_string(),
             "runtime": format!("[ 0 days, 0 hours, 0 minutes, {} seconds ]", self.uptime().as_secs()),
             "dispatchBehindBytes": "0",
-            "commitLogDiskRatio": "0.4",
+            "commitLogDiskRatio": if self.is_full { "0.94" } else { "0.4" },
             "commitLogMinOffset": self.disk.store.oldest.position.to_string(),
             "earliestMessageTimeStamp": self.disk.store.oldest.began_at.to_string(),
         })

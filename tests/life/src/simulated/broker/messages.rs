@@ -20,11 +20,17 @@ pub(super) const DELAY_SECONDS: [i64; 18] =
 
 const PULL_MESSAGES: usize = 32;
 
+const FULL: &str = "service not available now. It may be caused by one of the following reasons: the broker's disk is \
+                    full, messages are put to the slave, message store has been shut down, etc.";
+
 impl Broker {
     pub(super) fn send(&mut self, asked: &Frame, from: SocketAddr) -> Result<Frame, Refusal> {
         let (name, queue_id) = (field(asked, "b"), asked.fields.parse("e").unwrap());
         let topic = self.topic(name)?;
         self.check_queue(queue_id, topic.read_queue_nums.max(topic.write_queue_nums))?;
+        if self.is_full {
+            return Err((response::SERVICE_NOT_AVAILABLE, FULL.into()));
+        }
         let messages = if asked.code == request::SEND_BATCH_MESSAGE {
             batch::decode(&asked.body).map(Result::unwrap).collect()
         } else {
