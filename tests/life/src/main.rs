@@ -8,6 +8,7 @@
 
 mod act;
 mod api;
+mod counts;
 mod growth;
 mod history;
 mod ledger;
@@ -107,6 +108,15 @@ enum Command {
         #[command(flatten)]
         place: Where,
     },
+    /// Count the requests and instructions of nodes, and compare them with tests/counts.txt
+    Count {
+        only: Option<counts::Kind>,
+        /// Print the largest parts of each count, also if it passes
+        #[arg(long)]
+        parts: bool,
+    },
+    #[command(hide = true)]
+    CountedWork,
     /// Write entries to a data directory, and check that it does not grow
     Store {
         #[arg(long, default_value_t = 10_000_000)]
@@ -164,6 +174,11 @@ fn main() -> ExitCode {
         }
         Command::Check { files, batch } => {
             batch.run(files.iter().map(|file| (file.file_stem().unwrap().display().to_string(), read(file))), &marks)
+        }
+        Command::Count { only, parts } => counts::check(only, parts),
+        Command::CountedWork => {
+            counts::work();
+            true
         }
         Command::Store { entries } => store::run(entries),
         Command::Churn { rounds, topics, place } => {

@@ -4,6 +4,8 @@
 
 use std::process::Command;
 
+use causeway_tests::counts::callgrind;
+
 /// Instructions per message. Raise this only on purpose, and say in the commit what they pay for. Lower it when the
 /// test asks for that.
 const BOUND: u64 = 6_750;
@@ -14,16 +16,8 @@ const MESSAGES: u64 = 10_000;
 fn the_copy_loop_stays_within_its_instructions_per_message() {
     let program = causeway_tests::product::profile_folder().with_file_name("counted/examples/copy_loop");
     assert!(program.is_file(), "`tests/run system -- --profile soak` builds {}", program.display());
-    let output = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=*::counted_copy"])
-        .arg(program)
-        .arg(MESSAGES.to_string())
-        .output()
-        .expect("this test needs valgrind");
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stdout));
-    let collected = printed.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse::<u64>().ok());
-    let count = collected.expect("Valgrind prints its count") / MESSAGES;
+    let parts = callgrind::run(&["--toggle-collect=*::counted_copy"], Command::new(program).arg(MESSAGES.to_string()));
+    let count = parts[callgrind::REST].values().sum::<i64>().unsigned_abs() / MESSAGES;
     assert!(count <= BOUND, "a message takes {count} instructions, more than the bound of {BOUND}");
     assert!(count >= BOUND / 10 * 9, "a message takes only {count} instructions: lower the bound to 4 % above that");
 }

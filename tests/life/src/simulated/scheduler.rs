@@ -14,7 +14,7 @@ use tokio::task::LocalSet;
 use tokio::time::{advance, sleep};
 
 use super::network::{Host, Network};
-use super::system;
+use super::{meter, system};
 use crate::act::NODES;
 
 const IDLE_TURN: Duration = Duration::from_millis(100);
@@ -87,7 +87,7 @@ pub(super) fn run<T: 'static>(
         }
         for (node, process) in &mut nodes {
             network.current.set(Host::Node(*node));
-            spans[*node].in_scope(|| process.run(turn));
+            spans[*node].in_scope(|| meter::turn_of_a_node(|| process.run(turn)));
         }
         elapsed += turn;
         system::set_elapsed(elapsed);

@@ -16,6 +16,7 @@ use tokio::time::{interval, timeout};
 
 use super::Defect;
 use super::broker::Broker;
+use super::meter::count_request;
 use super::name_server::NameServer;
 use super::network::NODE_HOST;
 
@@ -23,12 +24,15 @@ use super::network::NODE_HOST;
 const SUSPEND: i32 = 2;
 
 pub(super) async fn name_server(server: Rc<RefCell<NameServer>>, incoming: Incoming) {
-    accept(incoming, async |stream, _| converse(stream, async |asked| server.borrow_mut().answer(&asked)).await).await;
+    accept(incoming, async |stream, from| {
+        converse(stream, from, async |asked| server.borrow_mut().answer(&asked)).await
+    })
+    .await;
 }
 
 pub(super) async fn broker(broker: Rc<RefCell<Broker>>, incoming: Incoming, defect: Option<Defect>) {
     let clients = accept(incoming, async |stream, from| {
-        converse(stream, async |mut asked| {
+        converse(stream, from, async |mut asked| {
             if let Some(defect) = defect.filter(|_| from.ip() == NODE_HOST) {
                 defect.inject(&broker, &mut asked, from);
             }
@@ -77,7 +81,7 @@ async fn accept(mut incoming: Incoming, serve: impl AsyncFn(Box<dyn Stream>, Soc
 }
 
 /// Executes requests in the order of their arrival. One that waits holds up no other.
-async fn converse(mut stream: Box<dyn Stream>, answer: impl AsyncFn(Frame) -> Frame) {
+async fn converse(mut stream: Box<dyn Stream>, from: SocketAddr, answer: impl AsyncFn(Frame) -> Frame) {
     let (mut received, mut sent, mut answers) = (BytesMut::new(), BytesMut::new(), FuturesUnordered::new());
     let respond = async |asked: Frame| Frame { opaque: asked.opaque, flag: FLAG_RESPONSE, ..answer(asked).await };
     loop {
@@ -93,7 +97,9 @@ async fn converse(mut stream: Box<dyn Stream>, answer: impl AsyncFn(Frame) -> Fr
                     return;
                 }
                 while let Some(bytes) = frame::split(&mut received, MAX_FRAME_BYTES).unwrap() {
-                    answers.push(respond(frame::decode(bytes).unwrap()));
+                    let asked = frame::decode(bytes).unwrap();
+                    count_request(asked.code, from);
+                    answers.push(respond(asked));
                 }
             }
         }
