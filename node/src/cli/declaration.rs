@@ -376,7 +376,7 @@ users:
         }
         let unclear = [FILE.as_bytes(), b"  - {name: \xb6\xcb, role: viewer}\n"].concat();
         let fault = read_bytes(&unclear).unwrap_err();
-        assert!(fault.contains(&format!("line {}: it is neither UTF-8", FILE.lines().count() + 1)), "{fault}");
+        assert!(fault.contains(&format!("line {} is neither UTF-8", FILE.lines().count() + 1)), "{fault}");
     }
 
     #[test]
