@@ -7,11 +7,11 @@ use base64::engine::general_purpose::URL_SAFE;
 use bytes::Bytes;
 
 use super::Client;
-use super::index::UNIQUE_KEY;
 use super::pull::{Pull, PullRequest, Subscription};
 use crate::error::Error;
 use crate::route::Queue;
 use crate::wire::code::request;
+use crate::wire::properties::UNIQUE_KEY;
 use crate::wire::record::Record;
 
 /// `RequestCode.RECALL_MESSAGE`.

@@ -8,10 +8,8 @@ use super::broker::if_supported;
 use crate::error::{Class, Error};
 use crate::wire::code::request;
 use crate::wire::frame::Fields;
+use crate::wire::properties::UNIQUE_KEY;
 use crate::wire::record::{Record, decode_all};
-
-/// Property that holds the unique key.
-pub const UNIQUE_KEY: &str = "UNIQ_KEY";
 
 /// Field that says whether the key is a unique one.
 pub(super) const UNIQUE_KEY_QUERY: &str = "_UNIQUE_KEY_QUERY";

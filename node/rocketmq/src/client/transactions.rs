@@ -11,10 +11,10 @@ use tokio::time::Instant;
 
 use super::Client;
 use super::broker::if_supported;
-use super::index::UNIQUE_KEY;
 use super::pull::{Pull, PullRequest};
 use crate::error::Error;
 use crate::route::Queue;
+use crate::wire::properties::UNIQUE_KEY;
 use crate::wire::record::Record;
 
 const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";

@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::delayed::{DELAY_LEVEL_TOPIC, next_offsets};
-use super::index::UNIQUE_KEY;
 use super::pull::{Pull, PullRequest};
 use super::{Client, body_json};
 use crate::error::Error;
 use crate::route::Queue;
 use crate::wire::code::request;
 use crate::wire::frame::Fields;
+use crate::wire::properties::UNIQUE_KEY;
 use crate::wire::record::Record;
 
 const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";

@@ -12,10 +12,11 @@ use memchr::memmem::Finder;
 pub use remembered::Remembered;
 pub use reserved::{Disposition, reserved};
 
-use crate::UNIQUE_KEY;
-
 pub mod remembered;
 mod reserved;
+
+/// Property that holds the unique key.
+pub const UNIQUE_KEY: &str = "UNIQ_KEY";
 
 /// Terminates the name of a property.
 pub const NAME_END: u8 = 1;
