@@ -46,3 +46,5 @@ cargo_tool() {
     fi
     PATH="$folder/bin:$PATH"
 }
+
+use_nextest() { cargo_tool cargo-nextest 0.9.132; }

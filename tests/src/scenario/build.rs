@@ -16,9 +16,9 @@ const MANIFEST: &str = include_str!("../../../Cargo.toml");
 /// Other files that the build depends on.
 const OTHERS: [&str; 4] = ["Cargo.lock", "Cargo.toml", "rust-toolchain.toml", "docs/errors"];
 
-/// Prefixes of variables that cargo and `.ci/timed` give to a test. Build scripts watch them, so cargo would compile
-/// most libraries again, and once more in the next build without them.
-const SET_FOR_TESTS: [&str; 4] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR", "RUSTC_BOOTSTRAP"];
+/// Prefixes of variables that cargo gives to a test. Build scripts watch them, so cargo would compile most
+/// libraries again, and once more in the next build without them.
+const SET_FOR_TESTS: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"];
 
 /// Builds the product in the profile and target folder of the running test, unless its binary is up to date: `cargo
 /// test` does not build binaries of other packages. Does nothing where `CAUSEWAY_BINARY` names one.
