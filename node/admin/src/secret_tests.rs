@@ -362,8 +362,8 @@ async fn the_wording_of_a_reason_does_not_decide_who_sees_it() {
     let id = shop.fixture.cluster.view_now().partitions.keys().next().unwrap().clone();
     let gauge = shop.fixture.context().board.partition(&id, Epoch(1), NOW);
     let site = Data::new(AppState::new(shop.fixture.context()));
-    let app =
-        init_service(App::new().configure(|config| routes(config, &site)).wrap(from_fn(access::require_token))).await;
+    let app = App::new().configure(|config| routes(config, &site)).wrap(from_fn(access::require_token));
+    let app = init_service(app.wrap(from_fn(crate::http::language::translate))).await;
     let get = async |user: &str, path: &str, language: &str| {
         let request = TestRequest::get().uri(path).insert_header(("Authorization", format!("Bearer {user}")));
         let request = request.insert_header(("Causeway-Language", language)).to_request();
