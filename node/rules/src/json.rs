@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 
 pub(crate) use document::Document;
 pub use path_text::PathText;
+pub use scan::{Place, member_places};
 
 mod document;
 mod parser;

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use causeway_rules::event::{self, Field, Fields};
-use causeway_rules::json::{Json, Step};
+use causeway_rules::json::{Json, Place, Step, member_places};
 use causeway_rules::transform::Expression;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -46,8 +46,9 @@ pub const HOPS_HEADER: &str = "causeway-event-hops";
 pub struct Event {
     text: Arc<str>,
     id: Arc<str>,
-    /// Places of the name, with its quotes, and of the value of each member.
-    members: Arc<[(Range<usize>, Range<usize>)]>,
+    members: Arc<[Place]>,
+    /// The name of a member has an escape.
+    has_escapes: bool,
 }
 
 impl Event {
@@ -61,13 +62,10 @@ impl Event {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let place = |part: &str| {
-            let start = part.as_ptr().addr() - text.as_ptr().addr();
-            start..start + part.len()
-        };
-        let mut members = Vec::with_capacity(16);
-        for_each_written(text, |name, value| members.push((place(name), place(value)))).ok()?;
-        let event = Self { text: text.into(), id: Arc::default(), members: members.into() };
+        let members = places(text)?;
+        let is_escaped = |(name, _): &Place| text.get(name.clone()).is_some_and(|name| name.contains('\\'));
+        let has_escapes = text.contains('\\') && members.iter().any(is_escaped);
+        let event = Self { text: text.into(), id: Arc::default(), members: members.into(), has_escapes };
         Some(Self { id: string(event.member("id")?)?.into(), ..event })
     }
 
@@ -79,14 +77,11 @@ impl Event {
     }
 
     fn member(&self, name: &str) -> Option<&str> {
-        // An escape makes a name longer, so most are ruled out by their length or their first letter.
-        let is_named = |place: &Range<usize>| {
-            let may_be = |written: &&str| {
-                let first = written.as_bytes().get(1);
-                written.len() >= name.len() + 2
-                    && (name.is_empty() || first == name.as_bytes().first() || first == Some(&b'\\'))
-            };
-            self.text.get(place.clone()).filter(may_be).is_some_and(|written| plain(written) == name)
+        // Most names are ruled out by their length, without a read of the text.
+        let is_named = |place: &Range<usize>| match self.has_escapes {
+            false if place.len() != name.len() + 2 => false,
+            false => self.text.as_bytes().get(place.start + 1..place.end - 1) == Some(name.as_bytes()),
+            true => self.text.get(place.clone()).is_some_and(|written| plain(written) == name),
         };
         self.members.iter().rfind(|(known, _)| is_named(known)).and_then(|(_, value)| self.text.get(value.clone()))
     }
@@ -286,11 +281,24 @@ fn for_each_written<'t>(text: &'t str, each: impl FnMut(&'t str, &'t str)) -> Re
     reader.end()
 }
 
+/// Finds the members of an object. `serde_json` reads each raw value twice, so it gets only what the scan refuses: an
+/// event may be nested to any depth.
+fn places(text: &str) -> Option<Vec<Place>> {
+    member_places(text).or_else(|| {
+        let place = |part: &str| {
+            let start = part.as_ptr().addr() - text.as_ptr().addr();
+            start..start + part.len()
+        };
+        let mut places = Vec::new();
+        for_each_written(text, |name, value| places.push((place(name), place(value)))).ok()?;
+        Some(places)
+    })
+}
+
 /// JSON text of the last member with this name.
 fn member<'t>(text: &'t str, name: &str) -> Option<&'t str> {
-    let mut found = None;
-    for_each_member(text, |key, value| found = if key == name { Some(value) } else { found }).ok()?;
-    found
+    let is_named = |(written, _): &Place| text.get(written.clone()).is_some_and(|written| plain(written) == name);
+    text.get(places(text)?.into_iter().rfind(is_named)?.1)
 }
 
 #[cfg(test)]
@@ -375,6 +383,19 @@ mod tests {
         let event = Event::read(event.as_bytes()).unwrap();
         assert_eq!(["a", "c"].map(|name| event.render(&path(&format!("$.data.headers.{name}"))).unwrap()), ["3", ""]);
         assert_eq!(Pattern::compile_for_bus(r#"{"data":{"headers":{"b":["2"]}}}"#).unwrap().matches(&event), Ok(true));
+    }
+
+    #[test]
+    fn members_are_found_with_escapes_and_at_any_depth() {
+        for data in ["1".to_owned(), "[".repeat(2_000) + &"]".repeat(2_000)] {
+            for name in ["ab", r"a\u0062"] {
+                let text = format!(r#"{{ "id" : "1", "ab":1, "":2, "{name}":"\n", "data":{{"l":{data},"b":3}} }}"#);
+                let event = Event::read(text.as_bytes()).unwrap();
+                assert_eq!(Vec::from_iter(event.members().map(|(name, _)| name)), ["id", "ab", "", "ab", "data"]);
+                assert_eq!(["ab", "", "a"].map(|name| event.member(name)), [Some(r#""\n""#), Some("2"), None]);
+                assert_eq!(event.render(&path("$.data.b")).unwrap(), "3");
+            }
+        }
     }
 
     #[test]

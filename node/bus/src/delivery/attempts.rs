@@ -1,5 +1,6 @@
 //! Delivers one batch: attempts, retries, and what happens to an event after the last one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -63,10 +64,15 @@ impl Delivery<'_> {
         let (mut shown, mut blocked) = (Shown { delivery: self, key: None }, waits());
         while let Some(first) = pending.first().map(|event| event.offset) {
             let Attempt { at, took, outcomes } = self.attempt(lane, &pending).await.map_err(|Ended| ended(first))?;
-            let record = |event: &Pending, state, answer: &str| {
+            // The events of a batch share few answers.
+            let mut hidden = BTreeMap::<String, String>::new();
+            let mut record = |event: &Pending, state, answer: &str| {
                 if let (Some(recorder), Ok(delivered)) = (&self.recorder, &event.event) {
                     let (queue, offset) = event.place(lane);
-                    let (id, answer) = (delivered.id().to_owned(), self.sender.hide_secrets(answer));
+                    let answer = hidden.get(answer).cloned().unwrap_or_else(|| {
+                        hidden.entry(answer.to_owned()).or_insert(self.sender.hide_secrets(answer)).clone()
+                    });
+                    let id = delivered.id().to_owned();
                     let (replay, milliseconds) = (lane.replay.is_some(), took.as_millis());
                     recorder.add(Record { id, queue, offset, at, milliseconds, state, answer, replay });
                 }

@@ -101,8 +101,11 @@ impl<E> Backlog<E> {
             Content::Missing(offsets) => Content::Missing(offsets),
             Content::Event(line, event) => {
                 let waiting = Waiting { number: self.next_number(), since: Instant::now(), event };
-                self.ready.extend((!self.lines.contains_key(&line)).then_some(line));
-                self.lines.entry(line).or_default().push_back(waiting);
+                let begin = || {
+                    self.ready.push_back(line);
+                    VecDeque::new()
+                };
+                self.lines.entry(line).or_insert_with(begin).push_back(waiting);
                 Content::Event(line, false)
             }
         };

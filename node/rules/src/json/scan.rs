@@ -4,7 +4,25 @@
 //! function returns the bytes after what it has read. On bodies with many short strings, it is three times as fast as
 //! `serde_json`, and faster than the SIMD parsers (ADR 27).
 
+use std::ops::Range;
+
 use super::MAXIMUM_DEPTH;
+
+/// Places of a member's name, with its quotes, and of its value.
+pub type Place = (Range<usize>, Range<usize>);
+
+/// Checks an object, and finds its members. None for other text, and for an object that is nested too deeply.
+#[must_use]
+pub fn member_places(text: &str) -> Option<Vec<Place>> {
+    visible(text.as_bytes()).strip_prefix(b"{")?;
+    let place = |part: &[u8], margin: usize| {
+        let start = part.as_ptr().addr() - text.as_ptr().addr();
+        start - margin..start + part.len() + margin
+    };
+    let mut places = Vec::with_capacity(16);
+    split(text, |name, value| places.push((place(name, 1), place(value, 0))))?;
+    Some(places)
+}
 
 /// Checks an array or object, and passes name and value of each item to `found`. Names are as written, without their
 /// quotes, and empty in an array. Items may have been passed although the text is refused.

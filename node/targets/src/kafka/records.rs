@@ -4,6 +4,7 @@ use std::io::{Read, Write as _};
 
 use bytes::{Buf, BufMut, Bytes};
 use integer_encoding::VarInt;
+use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 use crate::event::Headers;
 use crate::settings::Compression;
@@ -56,18 +57,18 @@ pub(super) fn encode(records: &[&KafkaRecord], compression: Compression) -> Opti
         put_sized(&mut plain, Some(&one));
     }
     let (codec, compressed) = compress(compression, plain).ok()?;
-    let mut body = Vec::with_capacity(compressed.len() + 40);
-    body.put_u16(codec);
-    body.put_i32(count - 1);
-    body.put_i64(first);
-    body.put_i64(records.iter().map(|record| record.timestamp).max()?);
+    let mut head = Vec::with_capacity(40);
+    head.put_u16(codec);
+    head.put_i32(count - 1);
+    head.put_i64(first);
+    head.put_i64(records.iter().map(|record| record.timestamp).max()?);
     // No id, epoch and sequence of a producer.
-    body.put_bytes(0xff, 14);
-    body.put_i32(count);
-    body.extend(compressed);
-    let (length, checksum) = (i32::try_from(body.len() + 9).ok()?.to_be_bytes(), crc32c::crc32c(&body).to_be_bytes());
+    head.put_bytes(0xff, 14);
+    head.put_i32(count);
+    let length = i32::try_from(9 + head.len() + compressed.len()).ok()?.to_be_bytes();
+    let checksum = crc32c::crc32c_append(crc32c::crc32c(&head), &compressed).to_be_bytes();
     // The broker sets the first offset and the epoch of the leader.
-    Some([[0; 8].as_slice(), &length, &[0xff; 4], &[FORMAT], &checksum, &body].concat().into())
+    Some([[0; 8].as_slice(), &length, &[0xff; 4], &[FORMAT], &checksum, &head, &compressed].concat().into())
 }
 
 /// Returns the number of the codec too.
@@ -82,10 +83,10 @@ fn compress(compression: Compression, plain: Vec<u8>) -> std::io::Result<(u16, V
         Compression::Snappy => (2, snap::raw::Encoder::new().compress_vec(&plain)?),
         Compression::Lz4 => {
             // Kafka reads no linked blocks.
-            let mut encoder = lz4::EncoderBuilder::new().block_mode(lz4::BlockMode::Independent).build(Vec::new())?;
+            let frame = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
+            let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
             encoder.write_all(&plain)?;
-            let (compressed, finished) = encoder.finish();
-            finished.map(|()| (3, compressed))?
+            (3, encoder.finish()?)
         }
         Compression::Zstd => (4, zstd::bulk::compress(&plain, 0)?),
     })
@@ -180,7 +181,7 @@ fn decompress(codec: u16, bytes: Bytes) -> Option<Bytes> {
         _ if codec == 0 || bytes.is_empty() => return Some(bytes),
         1 => Box::new(flate2::read::MultiGzDecoder::new(bytes.reader())),
         2 => return snappy(bytes),
-        3 => Box::new(lz4::Decoder::new(bytes.reader()).ok()?),
+        3 => Box::new(FrameDecoder::new(bytes.reader())),
         4 => Box::new(zstd::Decoder::new(bytes.reader()).ok()?),
         _ => return None,
     };
