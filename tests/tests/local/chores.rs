@@ -115,11 +115,12 @@ fn a_deleted_group_is_left_out_until_it_commits_and_the_standby_gets_its_groups_
     wait(&world.node, "/v1/links/dr", "the live groups", |_| matches!(at_standby(), [true, _, true]));
     assert_eq!(at_standby(), [true, false, true]);
 
+    // The pause ends rounds that have read the groups already. Without a change of the link, this takes a minute.
+    world.run("link pause dr");
+    wait(&world.node, "/v1/links/dr", "the pause", |link| link["state"] == "paused");
+    std::thread::sleep(std::time::Duration::from_secs(1));
     world.qd.stub.store().groups.remove(&group(2));
     world.ht.stub.store().groups.clear();
-    // Without a change of the link, this takes a minute.
-    world.run("link pause dr");
-    std::thread::sleep(std::time::Duration::from_secs(1));
     world.run("link resume dr");
     wait(&world.node, "/v1/links/dr", "the live group", |_| at_standby() == [true, false, false]);
     world.flow();
