@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::NodeId;
+use causeway_core::name::Name;
 
 pub use change_refusal::ChangeRefusal;
 
@@ -62,6 +63,12 @@ pub enum Error {
         /// Latest version that may be proposed.
         cluster_version: u16,
     },
+    /// The cluster needs a conversion, and a node of an older release runs. Nothing was changed.
+    #[error(
+        "the cluster has format {format}, which this release cannot share with the older release on {node}: stop all \
+         nodes and start them with this release, or start this node with its previous release again"
+    )]
+    OlderNodeRuns { node: Name, format: u16 },
     /// Another process of this node holds its lease. Nothing was changed.
     #[error("another running process has the same node id: never start two copies of a data directory")]
     DuplicateProcess,
@@ -138,6 +145,12 @@ pub enum Fatal {
         /// Latest supported version.
         supported: u16,
     },
+    /// An entry of an older release would have another effect today, which would make this node's state diverge.
+    #[error(
+        "log entry {index} has format {format}, and this release would apply it differently: start the previous \
+         release again, take a backup, and restore it with this release"
+    )]
+    Unreplayable { index: u64, format: u16 },
     /// A log entry or snapshot of a supported version cannot be decoded, because of a bug or tampering.
     #[error("{place} cannot be decoded: {reason}")]
     Undecodable {
@@ -194,6 +207,7 @@ impl Error {
             | Self::Change(_)
             | Self::Message(_)
             | Self::TooNew { .. }
+            | Self::OlderNodeRuns { .. }
             | Self::Stopped
             | Self::Settings { .. }
             | Self::Fatal(_) => false,
@@ -213,7 +227,7 @@ impl Error {
             Self::Timeout { .. } | Self::ReadTimeout { .. } => ErrorCode::TimedOut,
             Self::Settings { .. } => ErrorCode::InvalidConfiguration,
             Self::Unstorable { .. } => ErrorCode::Internal,
-            Self::TooNew { .. } => ErrorCode::NodeTooOld,
+            Self::TooNew { .. } | Self::OlderNodeRuns { .. } => ErrorCode::NodeTooOld,
             Self::DuplicateProcess => ErrorCode::DataDirectory,
             Self::RefusedByPeer { .. } => ErrorCode::Unavailable,
             Self::Transport(error) => code_of(error),
@@ -250,6 +264,7 @@ impl Fatal {
                 | Storage::Wiped { .. },
             ) => ErrorCode::DataDirectory,
             Self::Storage(Storage::NewerFormat { .. }) | Self::UnknownVersion { .. } => ErrorCode::WrittenByNewer,
+            Self::Unreplayable { .. } => ErrorCode::NodeTooOld,
             Self::Storage(_) | Self::NoSnapshot { .. } => ErrorCode::StorageFailed,
             Self::Undecodable { .. } | Self::Raft { .. } | Self::Panicked { .. } | Self::Thread(_) => {
                 ErrorCode::Internal

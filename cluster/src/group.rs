@@ -10,12 +10,13 @@
 //! A single node has no transport; everything else is the same. Parts: `group/rpc.rs` (requests and responses),
 //! `group/ask.rs` (sending requests), `group/handler.rs` (answering them), `group/outbox.rs` (Raft messages),
 //! `group/leadership.rs` and `group/members.rs` (knowledge of the leader), `group/announcement.rs` (announcing a
-//! start), `group/backup.rs`, `group/explain.rs` (error messages for users), `group/removal.rs` (detecting that this
-//! node was removed), [`join`].
+//! start), `group/backup.rs`, `group/conversion.rs` (data of older releases), `group/explain.rs` (error messages for
+//! users), `group/removal.rs` (detecting that this node was removed), [`join`].
 
 mod announcement;
 mod ask;
 mod backup;
+mod conversion;
 mod explain;
 mod handler;
 pub mod join;
@@ -103,7 +104,7 @@ pub struct Network {
 }
 
 /// Returns encoded metrics of a node.
-pub type Figures = Arc<dyn Fn(Option<u64>) -> Vec<u8> + Send + Sync>;
+pub type Figures = Arc<dyn Fn(u64) -> Vec<u8> + Send + Sync>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaseGrant {
@@ -202,7 +203,7 @@ impl Group {
         };
         let limit = self.shared.handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT);
         let turn = tokio::time::timeout(limit, self.shared.forwarded.acquire()).await.map_err(|_| Error::Busy)?;
-        let answer = self.ask_current_leader(leader, &Request::propose(command), limit).await?;
+        let answer = self.ask_current_leader(leader, &Request::Propose(command.into()), limit).await?;
         drop(turn);
         match answer {
             Answer::Outcome { outcome, applied } => {
@@ -255,12 +256,7 @@ impl Group {
 
     /// Reads another node's metrics, of which this one has the version `known`.
     pub async fn figures_of(&self, node: NodeId, known: u64, limit: Duration) -> Result<Vec<u8>, Error> {
-        let answer = match self.ask(node, &Request::FiguresSince(known), limit).await {
-            // Earlier releases know only the other request.
-            Err(Error::RefusedByPeer { .. }) => self.ask(node, &Request::Figures, limit).await?,
-            answer => answer?,
-        };
-        match answer {
+        match self.ask(node, &Request::FiguresSince(known), limit).await? {
             Answer::Figures(figures) => Ok(figures),
             other => Err(unexpected(other)),
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use actix::Addr;
 use actix::dev::SendError;
 use causeway_core::clock::timestamp;
-use causeway_core::command::{CURRENT_VERSION, Command, Envelope};
+use causeway_core::command::{CURRENT_VERSION, Command, Envelope, OLDEST_VERSION};
 use causeway_core::ids::NodeId;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
@@ -23,9 +23,6 @@ use crate::raft::settings::Settings;
 use crate::raft::transfer::Transfer;
 use crate::raft::{encode_command, request_id};
 use crate::status::RaftStatus;
-
-/// Earlier versions of the command set only supported a single node, which always understands its own commands.
-const FIRST_MULTI_NODE_VERSION: u16 = 3;
 
 /// A running replica. Cheap to clone. The replica stops when the last clone is dropped.
 #[derive(Clone)]
@@ -101,6 +98,19 @@ impl Handle {
     }
 
     async fn propose_if(&self, term: Option<u64>, command: Command) -> Result<Outcome, Error> {
+        // Any entry of this build would convert the cluster.
+        if self.view().needs_conversion() {
+            return Err(Error::NotLeader { leader: None });
+        }
+        self.append(term, command).await
+    }
+
+    /// Commits the entry that raises an older cluster to the oldest running version. Only possible on the leader.
+    pub(crate) async fn convert(&self) -> Result<(), Error> {
+        self.append(None, Command::Note).await.map(drop)
+    }
+
+    async fn append(&self, term: Option<u64>, command: Command) -> Result<Outcome, Error> {
         let shared = &self.shared;
         let request = request()?;
         let version = version_for(&command, self.view().cluster_version)?;
@@ -287,12 +297,9 @@ async fn reason(mut ended: Ended) -> Error {
 
 /// Version to propose a command with. All nodes must support it.
 fn version_for(command: &Command, cluster_version: u16) -> Result<u16, Error> {
-    let version = cluster_version.clamp(FIRST_MULTI_NODE_VERSION, CURRENT_VERSION);
-    refuse_newer(command.since(), version).map(|()| version)
-}
-
-fn refuse_newer(needed: u16, cluster_version: u16) -> Result<(), Error> {
-    if needed <= cluster_version { Ok(()) } else { Err(Error::TooNew { needed, cluster_version }) }
+    let version = cluster_version.clamp(OLDEST_VERSION, CURRENT_VERSION);
+    let needed = command.since();
+    if needed <= version { Ok(version) } else { Err(Error::TooNew { needed, cluster_version: version }) }
 }
 
 fn request() -> Result<u128, Error> {
@@ -306,14 +313,14 @@ mod tests;
 mod version_tests {
     use causeway_core::ids::NodeId;
 
-    use super::{Command, Error, FIRST_MULTI_NODE_VERSION, version_for};
+    use super::{Command, Error, OLDEST_VERSION, version_for};
 
     #[test]
     fn a_command_is_proposed_only_in_a_form_that_every_node_knows() {
         let command = Command::RemoveNode { node: NodeId(2) };
-        assert_eq!(version_for(&command, 0).unwrap(), FIRST_MULTI_NODE_VERSION);
+        assert_eq!(version_for(&command, 0).unwrap(), OLDEST_VERSION);
         assert_eq!(version_for(&command, u16::MAX).unwrap(), super::CURRENT_VERSION);
-        let unknown = super::refuse_newer(4, 3);
-        assert!(matches!(unknown, Err(Error::TooNew { needed: 4, cluster_version: 3 })));
+        let later = Command::EndSessions(crate::raft::sample::name("ann"), Default::default());
+        assert!(matches!(version_for(&later, 8), Err(Error::TooNew { needed: 9, cluster_version: 8 })));
     }
 }

@@ -81,7 +81,7 @@ pub fn salvage(directory: &Path, node: NodeId) -> Result<Salvaged, Error> {
         if found.kind == EntryKind::Normal && !found.data.is_empty() {
             let envelope: Envelope = entry::unwrap(&found.data, &format!("log entry {index}"))?;
             // The proposer already has its reply, or will never get one.
-            let _outcome = state.apply(index, &envelope);
+            let _outcome = entry::replay(&mut state, index, &envelope)?;
         }
         if found.kind != EntryKind::Normal {
             membership = membership.and_then(|before| changed(&before, found.kind, &found.data));
@@ -111,7 +111,7 @@ pub fn restore(directory: &Path, from: &Snapshot) -> Result<Restored, Error> {
     let jump = INDEX_JUMP.saturating_mul(u64::from(beginning).saturating_add(1));
     let position = Position { index: index.saturating_add(jump), term: term.saturating_add(1) };
     let membership = Membership { voters: vec![node], ..Membership::default() };
-    let first = snapshot::stored(&state, position, membership, true)?;
+    let first = snapshot::stored(&state, position, membership)?;
     let hard_state = Some(HardState { term: position.term, vote: NodeId(0), commit: position.index });
     let write = Write { reset: Some(position), entries: Vec::new(), hard_state };
     let settings = db::Settings { directory: directory.into(), node, cache_bytes: DEFAULT_CACHE_BYTES };

@@ -358,7 +358,7 @@ async fn with_others(begun: &begin::Begun, config: &NodeConfig) -> Result<Zeroiz
         first_start::found(&begun.group).await?;
     }
     begun.connect(config, begun.security(config)?, secrets, Arc::new(|_| Vec::new())).await?;
-    first_start::put_token(&begun.group).await
+    Ok(tokio::try_join!(first_start::convert(&begun.group), first_start::put_token(&begun.group))?.1)
 }
 
 /// Runs a node from start to stop, on its own thread.

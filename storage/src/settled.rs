@@ -16,9 +16,6 @@ use crate::error::Error;
 
 const FILE: &str = "SETTLED";
 
-/// Version of the command set from which nodes write the file.
-pub const SINCE: u16 = 6;
-
 /// Epoch of each ownership.
 pub type Settled = BTreeMap<PartitionId, Epoch>;
 

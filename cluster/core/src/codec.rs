@@ -17,6 +17,8 @@ pub enum Error {
     /// The value uses a feature that the requested older version does not have.
     #[error("the value cannot be stored in the format of the cluster's version")]
     Newer,
+    #[error("no release has written format {0}")]
+    Unreleased(u16),
 }
 
 fn configuration() -> impl bincode::config::Config {

@@ -4,46 +4,17 @@
 //!
 //! Compatibility: the order of the variants is part of the stored form. Add new ones at the end, in a version that no
 //! release has; never remove or reorder any. A new field of a spec needs no new command: see `extension`.
-//! Versions up to 6 are stored in the forms of [`crate::compat`]. An old log is replayed with the old behaviour, so a
-//! change in [`crate::state`] has to depend on the entry's version.
+//! A cluster has version 8 until its upgrade is finished, so a change in [`crate::state`] has to depend on the entry's
+//! version. [`crate::compat`] reads the entries of older versions.
 //!
 //! | version | changes |
 //! |---|---|
-//! | 1 | initial |
-//! | 2 | versions of instances and streams start at the index of the log entry that creates them |
-//! | 2 | `DecideFault`; rejects a second instance with the same identity, and a stream that duplicates another |
-//! | 2 | fault for a send that was stored in another queue; a skip may discard the last copy |
-//! | 3 | several nodes: `StartNode` and all later variants; partitions record how the previous ownership ended |
-//! | 4 | a repeated or outdated `StartNode` starts no new ownership |
-//! | 5 | streams with more filters than tags, and with delivery options, which can be changed: `PutStream` |
-//! | 5 | partitions record from which offset each rule version applies, and park records that cannot be copied: `Unpark` |
-//! | 5 | streams record which dead letters were replayed: `NoteReplayed` |
-//! | 5 | users with roles, tokens and access keys: `PutUser` and following |
-//! | 5 | audit records: `Audited`; rotation of the key that encrypts secrets: `UseSealingKey`, `Reseal` |
-//! | 5 | streams that spread a source queue over several target queues: `AddPartitions` adds lanes |
-//! | 5 | links, which manage streams: `PutLink` and following |
-//! | 5 | switchover and failover of links: `BeginOperation` and following |
-//! | 5 | networks: `RegisterInstance`, `PutNetwork` and following |
-//! | 5 | credential providers: `RegisterInstance` |
-//! | 5 | audit records for actions on instances: `Note` |
-//! | 6 | RocketMQ clusters of instances, topics of users, dead-letter topics of links: `SetInstance`, `SetUser`, `SetLink` |
-//! | 6 | known brokers of instances: `NoteBrokers`, `RenameBrokers` |
-//! | 6 | life of source queues: `NoteQueues`, `RetireQueues` |
-//! | 6 | consumer group offsets that links wrote: `NoteGroupOffsets` |
-//! | 6 | event buses: `Bus`; names of streams with up to 127 characters |
-//! | 6 | failover to topics that were opened by hand: `CopyBack` |
-//! | 6 | sites: `Site` |
-//! | 7 | progress of a long step: `ReportProgress`; protection after a loss: `Recovery`; tagged extensions |
-//! | 8 | topics change their link: `MoveTopics`; `FollowTopic` takes over a stream that another link has excluded |
-//! | 8 | operations that end: `WithDeadline`, `Operation`; deleted topics, retired brokers, records of moves: `Chore` |
-//! | 8 | links of a site are checked again: `Site(Block)` |
 //! | 9 | `latest` is the moment of the command in every queue: `WithEnds` |
 //! | 9 | sessions that were signed out: `EndSessions`; earlier dead-letter topics: `NoteReplayedIn` |
 //! | 9 | links protect delayed messages, dead letters and settings by default; `RaiseVersion` turns that on |
 
 mod build;
 mod envelope;
-pub(crate) mod frozen;
 mod parts;
 mod since;
 
@@ -52,7 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use self::envelope::Envelope;
-pub use self::frozen::{deserialize_v6, fits_v6, serialize_v6};
 pub use self::parts::{
     BrokerChange, ExpectedStream, GroupOffsets, NewPartition, OffsetRange, Progress, QueueChange, RenamedBroker,
     ResealedSecret, SeenQueue,
@@ -60,8 +30,8 @@ pub use self::parts::{
 use crate::audit;
 use crate::bus::BusCommand;
 use crate::checkpoint::Checkpoint;
-use crate::compat::{InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, UserSpecV5};
 use crate::fault::{Fault, Resolution};
+use crate::frozen::{InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, UserSpecV5};
 use crate::ids::{ClusterId, Epoch, InstanceIdentity, LinkId, NodeId, SealingKeyId, StreamId, Timestamp};
 use crate::instance::InstanceSpec;
 use crate::link::{ChoreCommand, FoundTopic, GroupTopic, LinkSpec, RecoveryCommand};
@@ -74,9 +44,7 @@ use crate::site::SiteCommand;
 use crate::stream::StreamSpec;
 use crate::topic::QueueId;
 use crate::user::UserSpec;
-pub use crate::version::CURRENT_VERSION;
-
-pub const AUDITED_SINCE: u16 = 5;
+pub use crate::version::{CURRENT_VERSION, OLDEST_VERSION};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
@@ -91,8 +59,7 @@ pub enum Command {
         name: Name,
         region: Name,
     },
-    /// Registers or changes an instance without a network or credential provider. Use [`Command::put_instance`], which
-    /// chooses between this, [`Self::RegisterInstance`] and [`Self::SetInstance`].
+    /// Old form of [`Self::SetInstance`].
     PutInstance {
         spec: InstanceSpecV1,
         /// Identity for a new instance; ignored for a change.
@@ -104,7 +71,7 @@ pub enum Command {
     DeleteInstance {
         name: Name,
     },
-    /// Creates a simple stream. Use [`Command::create_stream`], which chooses between this and [`Self::PutStream`].
+    /// Old form of [`Self::PutStream`] for a new stream.
     CreateStream {
         spec: StreamSpecV1,
     },
@@ -262,8 +229,7 @@ pub enum Command {
         /// First offset that is not replayed yet. Decreases only if the topic was re-created.
         next: i64,
     },
-    /// Creates or changes a user without a limit to topics. Use [`Command::put_user`], which chooses between this and
-    /// [`Self::SetUser`].
+    /// Old form of [`Self::SetUser`].
     PutUser {
         spec: UserSpecV5,
         /// Expected current version; none if the user must not exist yet.
@@ -310,8 +276,7 @@ pub enum Command {
     Reseal {
         secrets: Vec<ResealedSecret>,
     },
-    /// Creates a link without dead-letter topics, or changes one together with its streams. Use [`Command::put_link`],
-    /// which chooses between this and [`Self::SetLink`].
+    /// Old form of [`Self::SetLink`].
     PutLink {
         spec: LinkSpecV5,
         /// Expected current version; none if the link must not exist yet.
@@ -388,7 +353,7 @@ pub enum Command {
         /// Name of the link.
         link: Name,
     },
-    /// Registers or changes an instance without a RocketMQ cluster. Use [`Command::put_instance`].
+    /// Old form of [`Self::SetInstance`].
     RegisterInstance {
         spec: InstanceSpecV5,
         /// Identity for a new instance; ignored for a change.
@@ -406,7 +371,7 @@ pub enum Command {
     DeleteNetwork {
         name: Name,
     },
-    /// Changes nothing. Used within [`Self::Audited`] to record actions on instances.
+    /// Changes no object. Records actions on instances within [`Self::Audited`], and converts an older cluster.
     Note,
     /// Registers or changes an instance.
     SetInstance {

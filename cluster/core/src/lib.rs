@@ -7,7 +7,7 @@
 //! Suggested reading order: [`ids`], [`instance`], [`network`], [`topic`], [`stream`], [`rules`], [`delivery`],
 //! [`link`], [`operation`], [`site`], [`queue_part`], [`source_queue`], [`partition`], [`checkpoint`],
 //! [`group_offset`], [`node`], [`user`], [`provenance`], [`command`], [`outcome`], [`state`], `extension`,
-//! [`compat`], [`error_code`].
+//! [`frozen`], [`compat`], [`error_code`].
 
 pub mod about;
 pub mod audit;
@@ -27,6 +27,7 @@ pub mod fault;
 pub mod file_text;
 pub mod findings;
 pub mod format;
+pub mod frozen;
 pub mod group_offset;
 pub mod ids;
 pub mod instance;

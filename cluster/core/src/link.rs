@@ -271,7 +271,7 @@ extensions! {
         703 => declared: Option<[Name; 2]>,
         /// True if it has no streams, because other links connect its instances.
         704 => is_spare: bool,
-        /// True if it leaves out topics that conflict with other links. Links of earlier releases copy them.
+        /// True if it leaves out topics that conflict with other links. Set once, when the link is created.
         705 => checks_shape: bool,
         /// True if its target may hold copies of a deleted link, so that each topic is compared first.
         706 => compares_topics: bool,

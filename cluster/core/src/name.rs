@@ -44,12 +44,6 @@ impl Name {
         Ok(Self(text))
     }
 
-    /// True if builds before version 6 of the command set cannot read it.
-    #[must_use]
-    pub fn is_long(&self) -> bool {
-        self.0.len() > MAXIMUM_NAME_BYTES
-    }
-
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

@@ -16,7 +16,6 @@ mod chores;
 mod dead_letters;
 mod ending;
 mod foreign_events;
-pub(crate) mod frozen;
 mod group_offset;
 mod instance;
 mod link;
@@ -47,6 +46,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::foreign_events::ForeignEvents;
+pub(crate) use self::refill::expect_gaps;
 use self::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::bus::{Catalog, EventStreamSpec, Reader, ReaderId, Stored};
@@ -127,8 +127,14 @@ impl<'de> Deserialize<'de> for State {
 
 impl State {
     pub fn apply(&mut self, index: u64, envelope: &Envelope) -> Outcome {
-        let entry = Entry { index, version: envelope.version, at: envelope.at };
-        let outcome = match self.apply_command(&envelope.command, entry) {
+        let entry = Entry::of(index, envelope);
+        let result = self.apply_command(&envelope.command, entry);
+        self.conclude(envelope, entry, result)
+    }
+
+    /// Does what follows each command: raises the version, adds the audit record and advances sites.
+    pub(crate) fn conclude(&mut self, envelope: &Envelope, entry: Entry, result: Result<Outcome, Refusal>) -> Outcome {
+        let outcome = match result {
             Ok(outcome) => {
                 self.cluster_version = self.cluster_version.max(envelope.version);
                 outcome
@@ -146,7 +152,7 @@ impl State {
         outcome
     }
 
-    fn apply_command(&mut self, command: &Command, entry: Entry) -> Result<Outcome, Refusal> {
+    pub(crate) fn apply_command(&mut self, command: &Command, entry: Entry) -> Result<Outcome, Refusal> {
         let at = entry.at;
         match command {
             Command::Initialise { cluster } => self.initialise(*cluster),
@@ -165,7 +171,7 @@ impl State {
             Command::DeleteStream { name } => self.delete_stream(name),
             Command::AddPartitions { stream, partitions } => self.add_partitions(*stream, partitions, entry),
             Command::Assign { partition, node, epoch } => self.assign(partition, *node, *epoch),
-            Command::RecordProgress { node, progress } => Ok(self.record_progress(*node, progress, entry)),
+            Command::RecordProgress { node, progress } => Ok(self.record_progress(*node, progress)),
             Command::Rewind { partition, epoch, checkpoint } => self.rewind(partition, *epoch, checkpoint, entry),
             Command::RaiseFault { partition, epoch, fault } => self.raise_fault(partition, *epoch, fault, entry),
             Command::ResolveFault { partition, resolution } => self.resolve_fault(partition, None, *resolution, at),
@@ -182,7 +188,7 @@ impl State {
             Command::RaiseVersion { to } => self.raise_version(*to, entry),
             Command::Move { partition, epoch, to } => self.move_partition(partition, *epoch, *to),
             Command::Release { partition, node, epoch, checkpoint, settled } => {
-                self.release(partition, *node, *epoch, checkpoint.as_ref(), *settled, entry)
+                self.release(partition, *node, *epoch, checkpoint.as_ref(), *settled)
             }
             Command::LeaveNode { node, process } => self.leave_node(*node, *process),
             Command::ReplaceNode { token, spec } => self.replace_node(*token, spec, at),
@@ -321,28 +327,22 @@ impl State {
 
 /// Metadata of the entry that is being applied.
 #[derive(Debug, Clone, Copy)]
-struct Entry {
+pub(crate) struct Entry {
     index: u64,
     /// Version of the command set.
     version: u16,
-    at: Timestamp,
+    pub(crate) at: Timestamp,
 }
 
 impl Entry {
+    pub(crate) fn of(index: u64, envelope: &Envelope) -> Self {
+        Self { index, version: envelope.version, at: envelope.at }
+    }
+
     /// First version of an instance or stream created by this entry. Since the log index is used, it is higher than any
     /// version of a deleted object of the same name, so both cannot be confused.
     fn first_version(self) -> u64 {
-        if self.version >= 2 { self.index } else { 1 }
-    }
-
-    /// Returns true if all nodes know rule versions and parked messages. Earlier entries are applied as before, so that
-    /// all replicas agree.
-    fn has_rule_versions(self) -> bool {
-        self.version >= 5
-    }
-
-    fn has_deadlines(self) -> bool {
-        self.version >= ending::DEADLINES_SINCE
+        self.index
     }
 }
 

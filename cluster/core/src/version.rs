@@ -4,5 +4,8 @@
 /// would make its state diverge.
 pub const CURRENT_VERSION: u16 = 9;
 
-/// Latest version that is stored through frozen copies of the types. Later ones grow by tags.
+/// Oldest version that a cluster runs with: that of the previous release. Older data is read, and then converted.
+pub const OLDEST_VERSION: u16 = 8;
+
+/// Latest version that was stored through frozen copies of the types. Later ones grow by tags.
 pub(crate) const LAST_FROZEN_VERSION: u16 = 6;

@@ -283,7 +283,6 @@ fn a_switchover_runs_its_steps_and_then_copies_in_both_directions() {
     );
     let late = link.operation.clone().unwrap();
     let progress = Command::ReportProgress { link: replica.link, since: late.since, progress: "half".to_owned() };
-    assert_eq!(progress.since(), 7);
     replica.apply(progress.clone());
     assert_eq!(replica.link().extensions.progress.as_deref(), Some("half"));
     assert_eq!(replica.link().operation.as_ref(), Some(&late), "progress hides no obstacle");

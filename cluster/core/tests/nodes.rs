@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use causeway_core::checkpoint::Checkpoint;
-use causeway_core::codec;
 use causeway_core::command::{CURRENT_VERSION, Command, Envelope, NewPartition, Progress};
 use causeway_core::fault::{Fault, Resolution};
 use causeway_core::group_offset::WrittenOffset;
@@ -289,28 +288,6 @@ fn an_ownership_that_ends_without_a_release_is_recorded_as_unsettled() {
 }
 
 #[test]
-fn a_snapshot_of_version_2_is_upgraded() {
-    let bytes: Vec<u8> = include_str!("../src/testdata/state_v2.txt")
-        .trim()
-        .as_bytes()
-        .chunks(2)
-        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
-        .collect();
-    let state = State::from_snapshot(2, &bytes).unwrap();
-    assert_eq!((state.cluster_version, state.highest_node), (2, NodeId(1)));
-    let node = &state.nodes[&NodeId(1)];
-    assert_eq!((node.name.as_str(), node.role, node.starts, node.supports), ("one", MemberRole::Voter, 2, 2));
-    let partition = state.partitions.values().next().unwrap();
-    assert_eq!((partition.owner, partition.epoch), (Some(NodeId(1)), Epoch(2)));
-    assert_eq!(partition.predecessor, Predecessor::Ended(NodeId(1)));
-    assert_eq!(partition.checkpoint.as_ref().unwrap().source_next, 5);
-    assert_eq!(state.tokens.len(), 1);
-    let again = State::from_snapshot(CURRENT_VERSION, &codec::encode(&state).unwrap()).unwrap();
-    assert_eq!(again, state);
-    assert!(State::from_snapshot(CURRENT_VERSION, &bytes).is_err(), "the forms differ");
-}
-
-#[test]
 fn a_node_that_shuts_down_is_leaving_until_its_next_start() {
     let (mut replica, _) = Replica::with_two_nodes();
     let process = replica.state.nodes[&NodeId(2)].process;
@@ -332,13 +309,8 @@ fn a_repeated_start_command_keeps_the_epochs() {
     let before = replica.state.clone();
     assert_eq!(replica.apply(start(known.process)), Outcome::Done);
     assert_eq!(replica.state, before);
-    // In version 3, which is still applied when an old log is replayed.
-    let again = Envelope { version: 3, request: 0, at: Timestamp(9), command: start(known.process) };
-    replica.state.apply(99, &again);
-    let epoch = |replica: &Replica| replica.state.partitions[&partition].epoch;
-    assert_eq!((epoch(&replica), replica.state.nodes[&NodeId(1)].starts), (Epoch(2), known.starts + 1));
     replica.apply(start(ProcessId(77)));
-    assert_eq!(epoch(&replica), Epoch(3), "another process is another owner");
+    assert_eq!(replica.state.partitions[&partition].epoch, Epoch(2), "another process is another owner");
 }
 
 #[test]

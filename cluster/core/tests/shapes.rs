@@ -73,10 +73,8 @@ impl Replica {
 
     fn apply(&mut self, command: Command) -> Outcome {
         self.index += 1;
-        self.state.apply(
-            self.index,
-            &Envelope { version: self.version, request: 0, at: Timestamp(self.index.cast_signed()), command },
-        )
+        let at = Timestamp(self.index.cast_signed());
+        self.state.replay(self.index, &Envelope { version: self.version, request: 0, at, command }).unwrap()
     }
 
     fn link(&self, link: &str) -> Link {
@@ -400,13 +398,11 @@ fn an_old_primary_keeps_its_delayed_messages_unless_their_stream_shows_a_loss() 
 
 #[test]
 fn a_link_compares_a_topic_that_a_deleted_one_has_copied() {
-    for (version, is_compared) in [(7, false), (CURRENT_VERSION, true)] {
-        let mut replica = Replica::new(version, &["ab"]);
-        assert!(matches!(replica.create(LinkSpec { name: name("second"), ..spec("ab") }), Outcome::Refused(_)));
-        replica.apply(Command::DeleteLink { name: name("ab"), keep_streams: false });
-        assert!(matches!(replica.follow(&replica.link("second"), "orders"), Outcome::StreamCreated(_)));
-        assert_eq!(replica.state.is_comparing(&replica.link("second")), is_compared);
-    }
+    let mut replica = Replica::new(CURRENT_VERSION, &["ab"]);
+    assert!(matches!(replica.create(LinkSpec { name: name("second"), ..spec("ab") }), Outcome::Refused(_)));
+    replica.apply(Command::DeleteLink { name: name("ab"), keep_streams: false });
+    assert!(matches!(replica.follow(&replica.link("second"), "orders"), Outcome::StreamCreated(_)));
+    assert!(replica.state.is_comparing(&replica.link("second")));
 }
 
 #[test]
@@ -481,14 +477,21 @@ fn topics_stay_in_their_link_until_a_refill_has_compared_them() {
 }
 
 #[test]
-fn a_link_takes_over_an_excluded_topic_from_version_8_on() {
-    for (version, stream) in [(7, "ab.orders"), (8, "new.orders")] {
-        let mut replica = Replica::new(version, &["ab"]);
-        let id = replica.state.streams[&name("ab.orders")].id;
-        let Outcome::Refused(refusal) = replica.create(LinkSpec { name: name("new"), ..spec("ab") }) else { panic!() };
-        assert_eq!(refusal.to_string().contains("move-topics"), version == 8);
-        replica.exclude("ab", "orders");
-        replica.follow(&replica.link("new"), "orders");
-        assert_eq!((replica.state.streams.len(), replica.state.streams[&name(stream)].id), (1, id));
-    }
+fn a_link_takes_over_an_excluded_topic() {
+    let mut replica = Replica::new(8, &["ab"]);
+    let id = replica.state.streams[&name("ab.orders")].id;
+    let Outcome::Refused(refusal) = replica.create(LinkSpec { name: name("new"), ..spec("ab") }) else { panic!() };
+    assert!(refusal.to_string().contains("move-topics"));
+    replica.exclude("ab", "orders");
+    replica.follow(&replica.link("new"), "orders");
+    assert_eq!((replica.state.streams.len(), replica.state.streams[&name("new.orders")].id), (1, id));
+}
+
+#[test]
+fn an_old_move_that_other_links_followed_is_not_replayed() {
+    let mut replica = Replica::new(7, &["ab", "ac"]);
+    let (link, to, fenced) = (name("ab"), name("b"), BTreeSet::new());
+    let command = Command::BeginOperation { link, kind: Failover, to, route_seconds: 0, lost_seconds: None, fenced };
+    let envelope = Envelope { version: 7, request: 0, at: Timestamp(99), command };
+    assert_eq!(replica.state.replay(99, &envelope), Err(causeway_core::compat::Unreplayable(7)));
 }

@@ -305,8 +305,6 @@ fn links_of_a_site_stay_and_belong_to_no_other() {
     replica.accept(put("east", &["a"], Some(replica.version())));
     replica.accept(delete_link);
     assert_eq!(replica.states(), [Moved; 4], "the summary stays");
-    replica.state.cluster_version = 5;
-    assert!(replica.state.to_snapshot().is_err(), "version 5 has no sites");
 }
 
 impl Replica {
@@ -377,22 +375,4 @@ fn a_fence_is_remembered_until_the_last_broker_is_open() {
         replica.accept(Command::Operation(OperationCommand::Reopened { link: id, version, rest: None }));
         assert_eq!(replica.link("a").fences.len(), fences);
     }
-}
-
-#[test]
-fn an_abort_in_a_log_of_version_7_is_applied_as_it_was() {
-    let mut replica = Replica::new();
-    let (before, to) = (replica.link("a").extensions.clone(), replica.link("a").standby().clone());
-    let (link, kind, fenced) = (name("a"), Switchover, Default::default());
-    let begin = Command::BeginOperation { link, kind, to, route_seconds: 0, lost_seconds: None, fenced };
-    let [begin, abort] = [begin, Command::AbortOperation { link: name("a") }].map(|command| Envelope {
-        version: 7,
-        request: 0,
-        at: Timestamp(0),
-        command,
-    });
-    assert!(matches!(replica.state.apply(97, &begin), Outcome::Changed(_)));
-    assert!(matches!(replica.state.apply(98, &abort), Outcome::Changed(_)));
-    assert!(matches!(replica.state.apply(99, &abort), Outcome::Refused(_)));
-    assert_eq!(replica.link("a").extensions, before);
 }

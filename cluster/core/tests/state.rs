@@ -286,8 +286,8 @@ fn a_recreated_object_never_reuses_a_version() {
     let changed =
         |outcome: Outcome| if let Outcome::Changed(version) = outcome { version } else { panic!("{outcome:?}") };
     let first = changed(replica.apply(instance("qingdao")));
-    let Command::PutInstance { spec, identity, .. } = instance("qingdao") else { panic!("an instance") };
-    let second = changed(replica.apply(Command::put_instance(spec.into(), identity, Some(first))));
+    let Command::SetInstance { spec, identity, .. } = instance("qingdao") else { panic!("an instance") };
+    let second = changed(replica.apply(Command::put_instance(spec, identity, Some(first))));
     assert!(second > first);
     replica.apply(Command::DeleteInstance { name: name("qingdao") });
     assert!(changed(replica.apply(instance("qingdao"))) > second);
@@ -303,9 +303,9 @@ fn a_recreated_object_never_reuses_a_version() {
 #[test]
 fn a_stream_that_duplicates_another_one_is_rejected() {
     let (mut replica, _) = Replica::with_partition();
-    let Command::CreateStream { spec } = stream("orders", StartPosition::Earliest) else { panic!("a stream") };
+    let Command::PutStream { spec, .. } = stream("orders", StartPosition::Earliest) else { panic!("a stream") };
     let mut create = |text: &str, tags: &str, topic: &str| {
-        let mut spec = StreamSpec { name: name(text), rules: Rules::of_tags(tags).into(), ..spec.clone().into() };
+        let mut spec = StreamSpec { name: name(text), rules: Rules::of_tags(tags).into(), ..spec.clone() };
         spec.target.topic = topic.into();
         replica.apply(Command::create_stream(spec))
     };
@@ -322,22 +322,11 @@ fn a_stream_that_duplicates_another_one_is_rejected() {
 fn instance_identities_are_unique() {
     let mut replica = Replica::default();
     replica.apply(instance("qingdao"));
-    let Command::PutInstance { spec, .. } = instance("hohhot") else { panic!("an instance") };
-    let put = |identity| Command::put_instance(spec.clone().into(), InstanceIdentity(identity), None);
+    let Command::SetInstance { spec, .. } = instance("hohhot") else { panic!("an instance") };
+    let put = |identity| Command::put_instance(spec.clone(), InstanceIdentity(identity), None);
     let taken = replica.state.instances[&name("qingdao")].identity.0;
     assert_eq!(replica.apply(put(taken)), Outcome::Refused(Refusal::IdentityTaken(name("qingdao"))));
     assert!(matches!(replica.apply(put(taken + 1)), Outcome::Changed(_)));
-}
-
-#[test]
-fn a_log_of_version_1_gives_the_same_state() {
-    let mut state = State::default();
-    let mut apply =
-        |index, command| state.apply(index, &Envelope { version: 1, request: 0, at: Timestamp(0), command });
-    assert_eq!(apply(7, instance("qingdao")), Outcome::Changed(1));
-    apply(8, instance("hohhot"));
-    apply(9, stream("orders", StartPosition::Latest));
-    assert_eq!(state.streams[&name("orders")].version, 1);
 }
 
 #[test]
@@ -347,7 +336,6 @@ fn an_instance_in_use_cannot_be_removed() {
     assert!(matches!(refused, Outcome::Refused(Refusal::InstanceInUse { .. })));
 }
 
-/// The stored form of version 1 must stay readable. These bytes were written by the first release.
 #[test]
 fn skipping_a_lost_target_tail_discards_a_last_copy_in_it() {
     for (from, to, last_copy, target_next) in [(9, 10, None, 20), (15, 30, Some(9), 30), (20, 25, Some(9), 25)] {
@@ -363,26 +351,6 @@ fn skipping_a_lost_target_tail_discards_a_last_copy_in_it() {
         assert_eq!((now.last_copy.map(|copy| copy.target_offset), now.target_next), (last_copy, target_next));
         assert_eq!(now.source_next, 10);
     }
-}
-
-#[test]
-fn the_stored_form_of_a_command_does_not_change() {
-    let envelope = Envelope {
-        version: 1,
-        request: 5,
-        at: Timestamp(1_763_800_000_123),
-        command: Command::RecordProgress {
-            node: ME,
-            progress: vec![Progress {
-                partition: PartitionId { stream: StreamId(4), source: queue(3).into() },
-                checkpoint: checkpoint(2, 1000),
-            }],
-        },
-    };
-    let bytes = codec::encode(&envelope).unwrap();
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex, include_str!("../src/testdata/record_progress_v1.txt").trim());
-    assert_eq!(codec::decode::<Envelope>(&bytes).unwrap(), envelope);
 }
 
 fn any_command() -> impl Strategy<Value = Command> {

@@ -380,24 +380,3 @@ fn a_tolerant_stream_parks_records_until_the_list_is_full() {
     assert_eq!(strict.fail(5), Outcome::Done);
     assert_eq!(strict.now().parked, []);
 }
-
-fn golden(text: &str) -> Vec<u8> {
-    let digits = text.trim().as_bytes().chunks(2);
-    digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
-}
-
-#[test]
-fn snapshots_of_version_4_are_read_and_written_unchanged() {
-    let bytes = golden(include_str!("../src/testdata/state_v4.txt"));
-    let state = State::from_snapshot(4, &bytes).unwrap();
-    let stream = &state.streams[&name("orders")];
-    assert_eq!(*stream.spec.rules, Rules::of_tags("paid || shipped"));
-    assert_eq!(state.partitions.len(), 2);
-    assert_eq!((state.stored_version(), state.to_snapshot().unwrap()), (4, bytes));
-
-    let bytes = golden(include_str!("../src/testdata/create_stream_v4.txt"));
-    let envelope: Envelope = codec::decode(&bytes).unwrap();
-    let Command::CreateStream { spec } = &envelope.command else { panic!("{envelope:?}") };
-    assert_eq!(Command::create_stream(spec.clone().into()), envelope.command);
-    assert_eq!(codec::encode(&envelope).unwrap(), bytes);
-}

@@ -19,7 +19,7 @@ use super::ask::unexpected;
 use super::rpc::{Answer, Request};
 use super::{CATCH_UP_TIMEOUT, FORWARDING_TIMEOUT, Group};
 use crate::error::Error;
-use crate::transport::PeerAddress;
+use crate::transport::{PeerAddress, PeerStatus};
 
 /// Addresses that nodes announced, until they are in the state.
 #[derive(Debug, Clone)]
@@ -87,8 +87,9 @@ impl Group {
         };
         let request = Request::AnnounceStart { spec, process };
         let limit = self.shared.handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT.saturating_mul(2));
-        let connected =
-            |(node, peer): (NodeId, crate::transport::PeerStatus)| peer.state.is_connected().then_some(node);
+        let connected = |(node, peer): (NodeId, PeerStatus)| {
+            (peer.state.is_connected() && !self.hinders_conversion(&peer)).then_some(node)
+        };
         for peer in self.peers().into_iter().filter_map(connected) {
             match self.ask(peer, &request, limit).await {
                 Ok(Answer::Outcome { outcome, applied }) => {

@@ -54,7 +54,7 @@ impl GroupHandler {
     }
 
     /// On another thread, because this one carries the heartbeats.
-    async fn figures(&self, known: Option<u64>) -> Result<Answer, Error> {
+    async fn figures(&self, known: u64) -> Result<Answer, Error> {
         let figures = Arc::clone(&self.figures);
         causeway_host::spawn_blocking(move || Answer::Figures(figures(known))).await.map_err(|_| Error::Stopped)
     }
@@ -62,7 +62,7 @@ impl GroupHandler {
     async fn try_answer(&self, from: NodeId, request: Request) -> Result<Answer, Error> {
         let handle = self.handle.upgrade().ok_or(Error::Stopped)?;
         match request {
-            Request::Propose(command) | Request::ProposeLater(command) => {
+            Request::Propose(command) | Request::ProposeV6(command) => {
                 let outcome = self.propose_checked(&handle, *command).await?;
                 Ok(Answer::Outcome { outcome, applied: handle.status().applied })
             }
@@ -83,8 +83,8 @@ impl GroupHandler {
                     self.propose_or_forward(&handle, Command::StartNode { node: from, spec, process }).await?;
                 Ok(Answer::Outcome { outcome, applied })
             }
-            Request::Figures => self.figures(None).await,
-            Request::FiguresSince(known) => self.figures(Some(known)).await,
+            Request::Figures => self.figures(0).await,
+            Request::FiguresSince(known) => self.figures(known).await,
             Request::TransferLeadership(to) => {
                 let view = handle.view();
                 let to = match to.or_else(|| successor(&handle.status(), &view)) {
@@ -218,7 +218,7 @@ impl GroupHandler {
     async fn forward(&self, handle: &Handle, leader: NodeId, command: Command) -> Result<(Outcome, u64), Error> {
         let wire = self.wire.get().ok_or(Error::NotLeader { leader: Some(leader) })?;
         let limit = handle.proposal_timeout().saturating_add(FORWARDING_TIMEOUT);
-        let asked = wire.transport.request(leader, Request::propose(command).encode()?, limit).await;
+        let asked = wire.transport.request(leader, Request::Propose(command.into()).encode()?, limit).await;
         match Answer::decode(&asked.map_err(|error| from_transport(leader, error))?)? {
             Answer::Outcome { outcome, applied } => Ok((outcome, applied)),
             Answer::Failed(failure) => Err(failure.into()),

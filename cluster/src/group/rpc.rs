@@ -7,7 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use causeway_core::codec;
-use causeway_core::command::{Command, deserialize_v6, fits_v6, serialize_v6};
+use causeway_core::command::Command;
+use causeway_core::compat::deserialize_v6;
 use causeway_core::ids::{ClusterId, NodeId};
 use causeway_core::name::Name;
 use causeway_core::node::{NodeSpec, ProcessId};
@@ -21,8 +22,9 @@ use crate::error::{ChangeRefusal, Error};
 /// A request to another node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Commits a command that version 6 can express, in that form. Only for the leader.
-    Propose(#[serde(serialize_with = "serialize_v6", deserialize_with = "deserialize_v6")] Box<Command>),
+    /// Like [`Self::Propose`], in the form of version 6. Only nodes of the previous release send it.
+    #[serde(skip_serializing)]
+    ProposeV6(#[serde(deserialize_with = "deserialize_v6")] Box<Command>),
     /// Requests a lease for the sender. Only for the leader.
     Lease {
         /// Process that will hold the lease.
@@ -54,8 +56,8 @@ pub(crate) enum Request {
     AnnounceStart { spec: NodeSpec, process: ProcessId },
     /// Sends updated shared data.
     Share(SharedData),
-    /// Commits a command of a later version. Only sent once the cluster has that version, and only to the leader.
-    ProposeLater(Box<Command>),
+    /// Commits a command. Only for the leader.
+    Propose(Box<Command>),
     /// Like `Figures`, for a node that knows them as of this version.
     FiguresSince(u64),
 }
@@ -195,11 +197,6 @@ impl From<Failure> for Error {
 }
 
 impl Request {
-    /// Chooses the oldest form that can express the command.
-    pub(crate) fn propose(command: Command) -> Self {
-        if fits_v6(&command) { Self::Propose(command.into()) } else { Self::ProposeLater(command.into()) }
-    }
-
     pub(crate) fn encode(&self) -> Result<Vec<u8>, Error> {
         codec::encode(self).map_err(|error| Error::Unstorable { reason: error.to_string() })
     }
@@ -240,15 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_forwarded_in_the_form_of_version_6() {
+    fn a_forwarded_command_is_read_in_both_forms_of_the_previous_release() {
         let (name, extensions) = (Name::new("ann").unwrap(), Default::default());
         let spec = UserSpec { name, role: Role::Admin, streams: Vec::new(), topics: Vec::new(), extensions };
         let command = Command::SetUser { spec, expected: Some(9) };
-        let request = Request::propose(command.clone());
-        assert_eq!(request.encode().unwrap(), b"\x00\x36\x03ann\x02\x00\x00\x01\x09");
-        for request in [request, Request::ProposeLater(command.into())] {
-            assert_eq!(Request::decode(&request.encode().unwrap()).unwrap(), request);
-        }
+        let old = Request::decode(b"\x00\x36\x03ann\x02\x00\x00\x01\x09").unwrap();
+        assert_eq!(old, Request::ProposeV6(command.clone().into()));
+        let (request, bytes) = (Request::Propose(command.into()), b"\x0a\x36\x03ann\x02\x00\x00\x00\x01\x09");
+        assert_eq!(request.encode().unwrap(), bytes);
+        assert_eq!(Request::decode(bytes).unwrap(), request);
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl<D: Disk> Replica<D> {
             EntryType::EntryNormal if entry.data.is_empty() => (None, Outcome::Done),
             EntryType::EntryNormal => {
                 let envelope: Envelope = entry::unwrap(&entry.data, &format!("log entry {}", entry.index))?;
-                let outcome = self.apply_command(entry.index, &envelope);
+                let outcome = self.apply_command(entry.index, &envelope)?;
                 if let Outcome::Refused(Refusal::NoSuchVersion(found)) = outcome {
                     // Older builds among the other nodes are ruled out before the command is proposed. So only this
                     // node is too old: it was downgraded.
@@ -68,11 +68,11 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    fn apply_command(&mut self, index: u64, envelope: &Envelope) -> Outcome {
+    fn apply_command(&mut self, index: u64, envelope: &Envelope) -> Result<Outcome, Fatal> {
         self.changed = true;
         self.has_unsaved_changes |= !matches!(envelope.command, Command::RecordProgress { .. });
         // Clones at most once per turn. Once the published view is a copy, the state is not shared any more.
-        Arc::make_mut(&mut self.state).apply(index, envelope)
+        entry::replay(Arc::make_mut(&mut self.state), index, envelope)
     }
 
     /// Returns the request id of the change.

@@ -4,6 +4,8 @@
 
 use causeway_core::codec;
 use causeway_core::command::{CURRENT_VERSION, Envelope};
+use causeway_core::compat::Unreplayable;
+use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,13 +39,13 @@ pub(crate) fn unwrap<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T
     codec::decode(value).map_err(|error| undecodable(place, &error))
 }
 
-/// Decodes a state in the encoding of its version.
-pub(super) fn unwrap_state(bytes: &[u8], place: &str) -> Result<State, Fatal> {
-    let (version, value) = split(bytes, place)?;
-    State::from_snapshot(version, value).map_err(|error| undecodable(place, &error))
+/// Applies a stored entry of any released version.
+pub(crate) fn replay(state: &mut State, index: u64, envelope: &Envelope) -> Result<Outcome, Fatal> {
+    state.replay(index, envelope).map_err(|Unreplayable(format)| Fatal::Unreplayable { index, format })
 }
 
-fn split<'a>(bytes: &'a [u8], place: &str) -> Result<(u16, &'a [u8]), Fatal> {
+/// Separates the version from the value.
+pub(super) fn split<'a>(bytes: &'a [u8], place: &str) -> Result<(u16, &'a [u8]), Fatal> {
     let (version, value) =
         bytes.split_first_chunk::<VERSION_BYTES>().ok_or_else(|| undecodable(place, &"too short"))?;
     let version = u16::from_be_bytes(*version);

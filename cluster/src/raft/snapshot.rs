@@ -96,7 +96,7 @@ fn base(snapshot: &Snapshot) -> Result<InitialContents, Fatal> {
 fn genesis<D: Disk>(mut disk: D, voters: &[NodeId]) -> Result<(D, InitialContents), Fatal> {
     let membership = Membership { voters: voters.to_vec(), ..Membership::default() };
     let base = InitialContents { position: GENESIS, membership, state: State::default() };
-    disk.write_snapshot(&stored(&base.state, base.position, base.membership.clone(), true)?)?;
+    disk.write_snapshot(&stored(&base.state, base.position, base.membership.clone())?)?;
     disk.write(&Write {
         reset: Some(GENESIS),
         entries: Vec::new(),
@@ -107,12 +107,7 @@ fn genesis<D: Disk>(mut disk: D, voters: &[NodeId]) -> Result<(D, InitialContent
 }
 
 /// Encodes a state, and verifies that it can be decoded again. An unreadable snapshot must never replace the log.
-pub(crate) fn stored(
-    state: &State,
-    position: Position,
-    membership: Membership,
-    made_here: bool,
-) -> Result<Snapshot, Fatal> {
+pub(crate) fn stored(state: &State, position: Position, membership: Membership) -> Result<Snapshot, Fatal> {
     let place = || format!("the snapshot at {}", position.index);
     let undecodable = |error: codec::Error| Fatal::Undecodable { place: place(), reason: error.to_string() };
     let bytes = state.to_snapshot().map_err(undecodable)?;
@@ -121,7 +116,7 @@ pub(crate) fn stored(
     if back != *state {
         return Err(Fatal::Undecodable { place: place(), reason: "decoding it gives a different state".to_owned() });
     }
-    let header = SnapshotHeader { position, membership, command_version, made_here };
+    let header = SnapshotHeader { position, membership, command_version, made_here: true };
     Ok(Snapshot { header, state: bytes })
 }
 
@@ -138,6 +133,10 @@ impl<D: Disk> Replica<D> {
     /// Creates a snapshot if enough entries were applied since the last one, or if a follower needs it. Then compacts
     /// the log up to the previous snapshot.
     pub(super) fn snapshot_if_due(&mut self) -> Result<(), Fatal> {
+        // The release that wrote the data must be able to open it until the conversion is committed.
+        if self.state.needs_conversion() {
+            return Ok(());
+        }
         self.compact_some()?;
         if let Some(encoding) = self.encoding.take_if(|encoding| encoding.is_finished()) {
             self.keep_snapshot(&encoding.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)?;
@@ -151,7 +150,7 @@ impl<D: Disk> Replica<D> {
         }
         self.applied_bytes = 0;
         let (state, position, membership) = (Arc::clone(&self.state), self.applied, self.membership.clone());
-        let encode = move || stored(&state, position, membership, true);
+        let encode = move || stored(&state, position, membership);
         if self.state.partitions.len() > MANY_PARTITIONS {
             self.encoding = std::thread::Builder::new().name("snapshot".to_owned()).spawn(encode.clone()).ok();
         }
@@ -190,8 +189,11 @@ impl<D: Disk> Replica<D> {
         }
         let position = convert::snapshot_position(snapshot);
         let membership = convert::membership(snapshot.get_metadata().get_conf_state());
-        let state = entry::unwrap_state(&snapshot.data, &format!("the received snapshot at {}", position.index))?;
-        let file = stored(&state, position, membership.clone(), false)?;
+        let (command_version, bytes) =
+            entry::split(&snapshot.data, &format!("the received snapshot at {}", position.index))?;
+        let header = SnapshotHeader { position, membership: membership.clone(), command_version, made_here: false };
+        let file = Snapshot { header, state: bytes.to_vec() };
+        let state = base(&file)?.state;
         self.node.mut_store().disk_mut().write_snapshot(&file)?;
         self.node.mut_store().stage_reset(position);
         self.proposals.replaced_by_snapshot(position.index);

@@ -138,8 +138,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
             let moved = json!({ "to": wanted.to.name, "topics": wanted.topics, "link": of_link(&wanted.to) });
             AuditedChange::new("link.move-topics", &wanted.from.name, Value::Null, moved)
         }
-        Command::PutInstance { spec, .. } => put_instance(&spec.clone().into()),
-        Command::RegisterInstance { spec, .. } => put_instance(&spec.clone().into()),
         Command::SetInstance { spec, .. } => put_instance(spec),
         Command::PutNetwork { spec, .. } => AuditedChange::put(
             ["network.create", "network.change"],
@@ -153,9 +151,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         Command::DeleteInstance { name } => {
             AuditedChange::new("instance.delete", name, old_instance(name).unwrap_or_default(), Value::Null)
         }
-        Command::CreateStream { spec } => {
-            AuditedChange::put(streams, spec.name(), None, of_stream(&spec.clone().into()))
-        }
         Command::PutStream { spec, .. } => {
             AuditedChange::put(streams, &spec.name, old_stream(&spec.name), of_stream(spec))
         }
@@ -164,7 +159,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         }
         Command::PauseStream { name } => set_desired("stream.pause", view, name, DesiredState::Paused),
         Command::ResumeStream { name } => set_desired("stream.resume", view, name, DesiredState::Running),
-        Command::PutUser { spec, .. } => put_user(&spec.clone().into()),
         Command::SetUser { spec, .. } => put_user(spec),
         Command::DeleteUser { name } => {
             AuditedChange::new("user.delete", name, old_user(name).unwrap_or_default(), Value::Null)
@@ -219,7 +213,6 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
         Command::RemoveNode { node } => {
             AuditedChange::new("node.delete", of_node(view, *node), Value::Null, Value::Null)
         }
-        Command::PutLink { spec, .. } => put_link(&spec.clone().into()),
         Command::SetLink { spec, .. } => put_link(spec),
         Command::PauseLink { name } => link_desired("link.pause", view, name, DesiredState::Paused),
         Command::ResumeLink { name } => link_desired("link.resume", view, name, DesiredState::Running),
@@ -276,9 +269,14 @@ fn describe(view: &State, command: &Command) -> AuditedChange {
             let names: Vec<&str> = brokers.iter().map(|broker| broker.name.as_str()).collect();
             AuditedChange::new("instance.brokers", instance_name(*instance), Value::Null, json!({ "brokers": names }))
         }
-        // Proposed only by nodes, not by users.
+        // Proposed only by nodes or by earlier releases, not by users of this one.
         Command::Initialise { .. }
         | Command::NodeStarted { .. }
+        | Command::PutInstance { .. }
+        | Command::RegisterInstance { .. }
+        | Command::CreateStream { .. }
+        | Command::PutUser { .. }
+        | Command::PutLink { .. }
         | Command::AddPartitions { .. }
         | Command::Assign { .. }
         | Command::RecordProgress { .. }

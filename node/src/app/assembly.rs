@@ -147,8 +147,10 @@ impl Assembly {
         }));
         let figures = peer_status::reported(Arc::clone(&board), Arc::downgrade(&nodes));
         begun.connect(&config, security, Arc::clone(&secrets), figures).await?;
-        if alone {
-            first_start::introduce(&cluster, &config, Some(first_start::PROPOSAL_TIMEOUT)).await?;
+        // No part of the node may see the state of an older format.
+        let is_introduced = alone || cluster.view().needs_conversion();
+        if is_introduced {
+            first_start::introduce(&cluster, &config, alone.then_some(first_start::PROPOSAL_TIMEOUT)).await?;
         }
         let rates = Arc::new(RateHistory::without_points());
         let everywhere = Everywhere { board: Arc::new(board.overview()), rates: Arc::new(RateHistory::new()), nodes };
@@ -202,7 +204,7 @@ impl Assembly {
         name_server::start(&background, name_server);
         let introduced = {
             let (cluster, config) = (cluster.clone(), Arc::clone(&config));
-            async move { if alone { Ok(()) } else { first_start::introduce(&cluster, &config, None).await } }
+            async move { if is_introduced { Ok(()) } else { first_start::introduce(&cluster, &config, None).await } }
         };
         let lease_renewer = LeaseRenewer::begin(&tasks, cluster.clone(), introduced, keeper, refused);
         tracing::info!(node = %config.node.name, data = %config.node.data_directory.display(), http = %http.address, "node started");
@@ -273,7 +275,6 @@ impl Assembly {
         hand_over(&cluster).await;
         let ended = supervision.stop(config.schedule.shutdown_grace).await;
         if !ended.is_empty()
-            && cluster.view().cluster_version >= settled::SINCE
             && let Err(error) = settled::write(&config.node.data_directory, &ended)
         {
             tracing::warn!(%error, "the next start will wait for requests in flight");

@@ -9,7 +9,6 @@ use std::time::Duration;
 use causeway_admin::http::auth::{draw_token, token_hash};
 use causeway_cluster::Group;
 use causeway_core::command::{CURRENT_VERSION, Command};
-use causeway_core::error_code::ErrorCode;
 use causeway_core::ids::{ClusterId, InstanceIdentity, NodeId};
 use causeway_core::name::Name;
 use causeway_core::node::NodeSpec;
@@ -34,10 +33,10 @@ const LONG: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Gives a new cluster its id and the latest version of the command set. A cluster in which a node has started keeps
-/// its version, also if it was restored from a backup.
+/// its version, also if it was restored from a backup, and so does one that an older release has founded.
 pub(super) async fn found(cluster: &Group) -> Result<(), Error> {
     let is_new = || cluster.view().highest_node == NodeId::default();
-    if !is_new() {
+    if !is_new() || cluster.view().needs_conversion() {
         return Ok(());
     }
     let command = Command::Initialise { cluster: ClusterId(random()?) };
@@ -54,15 +53,18 @@ pub(super) async fn found(cluster: &Group) -> Result<(), Error> {
     Ok(())
 }
 
-/// Registers the start of this process, and the token and the instances of its configuration. Without `time_limit`,
-/// retries until this is committed.
+/// Converts older data, and registers the start of this process, and the token and the instances of its configuration.
+/// Without `time_limit`, retries until this is committed.
 pub(super) async fn introduce(cluster: &Group, config: &NodeConfig, time_limit: Option<Duration>) -> Result<(), Error> {
     let NodeSection { name, region, .. } = config.node.clone();
     let address = config.cluster.as_ref().map(ClusterSection::address);
     let spec = NodeSpec { name, region, address, supports: CURRENT_VERSION };
     let token = config.node.admin_token_file.as_deref().map(admin_token::read).transpose()?;
     let explain = |error: &causeway_cluster::Error| cluster.explainer().explain(error);
-    until_committed("start the node", time_limit, explain, async || cluster.announce_start(spec.clone()).await).await?;
+    let start =
+        until_committed("start the node", time_limit, explain, async || cluster.announce_start(spec.clone()).await);
+    // Together, because the others may need this node's new address before they can convert its data.
+    tokio::try_join!(convert(cluster), async { start.await.map_err(Error::from) })?;
     if let Some(token) = token {
         commit_token(cluster, &token, time_limit).await?;
     }
@@ -71,6 +73,10 @@ pub(super) async fn introduce(cluster: &Group, config: &NodeConfig, time_limit: 
     }
     file_instances::follow(cluster, config, time_limit).await;
     Ok(())
+}
+
+pub(super) async fn convert(cluster: &Group) -> Result<(), Error> {
+    Ok(cluster.convert().await?)
 }
 
 /// Creates the first token if the cluster has none. Must be the last step of a start, because a later failure would
@@ -103,15 +109,6 @@ async fn register(cluster: &Group, instance: &InstanceConfig, time_limit: Option
     }
     let identity = instance.identity.map_or_else(|| random().map(InstanceIdentity), Ok)?;
     let command = Command::put_instance(instance.spec.clone(), identity, None);
-    // The node has to start, because an upgrade is finished through a running node.
-    if command.since() > cluster.view().cluster_version {
-        tracing::warn!(
-            code = %ErrorCode::NodeTooOld, instance = %name,
-            "instance not registered from the configuration: run `causeway cluster finish-upgrade`, then restart \
-             this node"
-        );
-        return Ok(());
-    }
     match agree(cluster, "register an instance", command, time_limit).await {
         Ok(_) => tracing::info!(instance = %name, "instance registered from the configuration"),
         Err(Proposal::Refused(_, Refusal::InstanceExists(_))) => {}

@@ -1,10 +1,8 @@
-//! Constructors that choose the oldest command that can express the whole specification, so that nodes of older builds
-//! understand it.
+//! Constructors of commands.
 
 use std::collections::BTreeMap;
 
 use super::{Command, ExpectedStream, GroupOffsets};
-use crate::compat::{Frozen, InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, UserSpecV5};
 use crate::group_offset::MAXIMUM_GROUP_OFFSETS_PER_COMMAND;
 use crate::ids::{InstanceIdentity, NodeId};
 use crate::instance::InstanceSpec;
@@ -15,35 +13,22 @@ use crate::user::UserSpec;
 impl Command {
     #[must_use]
     pub fn put_instance(spec: InstanceSpec, identity: InstanceIdentity, expected: Option<u64>) -> Self {
-        match (InstanceSpecV1::freeze(&spec), InstanceSpecV5::freeze(&spec)) {
-            (Some(spec), _) => Self::PutInstance { spec, identity, expected },
-            (None, Some(spec)) => Self::RegisterInstance { spec, identity, expected },
-            (None, None) => Self::SetInstance { spec, identity, expected },
-        }
+        Self::SetInstance { spec, identity, expected }
     }
 
     #[must_use]
     pub fn put_user(spec: UserSpec, expected: Option<u64>) -> Self {
-        match UserSpecV5::freeze(&spec) {
-            Some(spec) => Self::PutUser { spec, expected },
-            None => Self::SetUser { spec, expected },
-        }
+        Self::SetUser { spec, expected }
     }
 
     #[must_use]
     pub fn put_link(spec: LinkSpec, expected: Option<u64>) -> Self {
-        match LinkSpecV5::freeze(&spec) {
-            Some(spec) => Self::PutLink { spec, expected },
-            None => Self::SetLink { spec, expected },
-        }
+        Self::SetLink { spec, expected }
     }
 
     #[must_use]
     pub fn create_stream(spec: StreamSpec) -> Self {
-        match StreamSpecV1::freeze(&spec) {
-            Some(spec) => Self::CreateStream { spec },
-            None => Self::PutStream { spec, before: ExpectedStream::Missing(DesiredState::Running) },
-        }
+        Self::PutStream { spec, before: ExpectedStream::Missing(DesiredState::Running) }
     }
 
     /// Adds a deadline to the start of a switchover.

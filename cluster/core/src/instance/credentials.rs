@@ -88,28 +88,10 @@ impl fmt::Display for CredentialProvider {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::Command;
-    use crate::compat::{Frozen as _, InstanceSpecV1};
-    use crate::ids::InstanceIdentity;
-    use crate::instance::{InstanceSpec, SecretReference};
-    use crate::name::Name;
 
     #[test]
-    fn only_separate_credentials_fit_the_older_form() {
-        let name = Name::new("qingdao").unwrap();
-        let secret = || SecretReference::Environment("QD".to_owned());
-        let parts = CredentialReferences { access_key: secret(), secret: secret(), security_token: None };
+    fn a_provider_is_shown_as_it_is_written() {
         let provider = CredentialProvider::Command("/usr/local/bin/qd".to_owned());
         assert_eq!(format!("{provider} {provider:?}"), "command:/usr/local/bin/qd command:/usr/local/bin/qd");
-        for (source, is_old) in [(CredentialSource::from(parts), true), (provider.into(), false)] {
-            let spec = InstanceSpec {
-                credentials: Some(source),
-                ..InstanceSpec::new(name.clone(), name.clone(), vec!["10.0.0.5:9876".to_owned()])
-            };
-            let back = InstanceSpecV1::freeze(&spec).map(InstanceSpec::from);
-            assert_eq!(back, is_old.then(|| spec.clone()));
-            let command = Command::put_instance(spec, InstanceIdentity(1), None);
-            assert_eq!(command.since(), if is_old { 1 } else { 5 });
-        }
     }
 }

@@ -96,7 +96,6 @@ fn stream_names_consist_of_link_and_topic_and_are_unique() {
 fn a_link_that_starts_switched_copies_the_history_of_its_target_and_not_that_of_its_source() {
     let mut spec = LinkSpec { start: StartPosition::Earliest, ..link().spec };
     spec.extensions.starts_switched = true;
-    assert_eq!(crate::command::Command::put_link(spec.clone(), None).since(), 7);
     let link = Link::new(LinkId(1), spec, 1, Timestamp(CLOCK_MARGIN_MILLISECONDS + 5));
     assert!(link.is_closed(&name("qingdao")) && link.copies_both_ways());
     let start = |from: &str, to: &str| {

@@ -8,11 +8,11 @@ use crate::bus::{
     BusCommand, BusRefusal, Catalog, EventSource, MAXIMUM_BYTES, MAXIMUM_OBJECTS, Object, ObjectId, Origin, ReaderId,
     Setting, Stored,
 };
-use crate::compat;
 use crate::instance::SecretReference;
 use crate::outcome::{Outcome, Refusal};
 use crate::state::{Entry, State, expect_version};
 use crate::topic::Endpoint;
+use crate::{codec, extension};
 
 impl State {
     pub(super) fn apply_to_buses(
@@ -271,10 +271,18 @@ fn changed_fixed_part(before: &Object, after: &Object) -> Option<&'static str> {
 }
 
 impl Object {
-    /// In bytes. Sizes are stored and decide refusals, so they are counted as nodes of version 6 count them.
+    /// In bytes. Sizes are stored and decide refusals, so every release counts alike: an object that version 6
+    /// can express counts without the byte of each empty map of extensions.
     #[must_use]
     pub fn size(&self) -> usize {
-        compat::encode_oldest(self).map_or(usize::MAX, |bytes| bytes.len())
+        let empty_maps = match self {
+            _ if extension::since(self) > 0 => 0,
+            Self::Stream(_) => 0,
+            Self::Rule(rule) if rule.targets.iter().any(|to| matches!(to.uses, Some(ObjectId::Stream(_)))) => 0,
+            Self::Rule(rule) => rule.targets.len().saturating_add(1),
+            _ => 1,
+        };
+        codec::encode(self).map_or(usize::MAX, |bytes| bytes.len().saturating_sub(empty_maps))
     }
 }
 

@@ -11,8 +11,6 @@ use crate::operation::{Operation, OperationCommand, OperationKind, OperationStep
 use crate::outcome::{Outcome, Refusal};
 use crate::site::SiteCommand;
 
-pub(super) const DEADLINES_SINCE: u16 = 8;
-
 /// Default time for a switchover, beside the wait for producers and the changes of topics.
 const BASE_SECONDS: u32 = 120;
 
@@ -23,12 +21,6 @@ const TOPICS_PER_SECOND: usize = 5;
 const USER: &str = "causeway";
 
 impl State {
-    /// False while a node of an earlier release may run, which knows neither deadlines nor deleted topics.
-    #[must_use]
-    pub fn has_deadlines(&self) -> bool {
-        self.cluster_version >= DEADLINES_SINCE
-    }
-
     /// Default deadline of a switchover, in seconds. Draining waits twice for producers that keep sending.
     #[must_use]
     pub fn usual_deadline(&self, link: &Link, route_seconds: u32) -> u32 {
@@ -62,7 +54,7 @@ impl State {
     /// Takes an operation back, or lets the driver give up its opening.
     pub(super) fn stop_operation(&mut self, name: &Name, cause: StopCause, entry: Entry) -> Result<Outcome, Refusal> {
         let current = self.links.get(name).and_then(|link| link.operation.clone());
-        let Some(operation) = current.filter(|_| entry.has_deadlines()) else {
+        let Some(operation) = current else {
             return self.abort_operation(name, entry);
         };
         let is_opening = operation.step == OperationStep::Opening;

@@ -31,9 +31,7 @@ impl State {
                 instance.version
             }
             (None, None) => {
-                if entry.version >= 2 {
-                    self.expect_new_identity(identity)?;
-                }
+                self.expect_new_identity(identity)?;
                 let version = entry.first_version();
                 let instance = Instance::new(spec.clone(), identity, version, entry.at);
                 self.instances.insert(spec.name.clone(), instance);

@@ -134,7 +134,6 @@ impl State {
         epoch: Epoch,
         last: Option<&Checkpoint>,
         settled: bool,
-        entry: Entry,
     ) -> Result<Outcome, Refusal> {
         let partition = self.partition_mut(id)?;
         if epoch != partition.epoch || partition.owner != Some(node) {
@@ -145,7 +144,7 @@ impl State {
             if !super::progress::advances(partition, node, last) {
                 return Err(Refusal::ProgressGoesBack(id.to_string()));
             }
-            super::progress::take(partition, last, entry);
+            partition.advance(last);
         }
         partition.owner = Some(to);
         partition.moving_to = None;
@@ -162,7 +161,7 @@ impl State {
         entry: Entry,
     ) -> Result<Outcome, Refusal> {
         let tolerates = |stream: &Stream| stream.spec.delivery.errors_tolerance == ErrorsTolerance::All;
-        let tolerated = entry.has_rule_versions() && self.stream_by_id(id.stream).is_some_and(tolerates);
+        let tolerated = self.stream_by_id(id.stream).is_some_and(tolerates);
         let all_parked = || self.partitions.values().map(|partition| partition.parked.len()).sum::<usize>();
         let has_room = tolerated && all_parked() < MAXIMUM_PARKED_IN_CLUSTER;
         let partition = self.partition_mut(id)?;
@@ -197,7 +196,6 @@ impl State {
         resolution: Resolution,
         at: Timestamp,
     ) -> Result<Outcome, Refusal> {
-        let marks_expired = self.has_deadlines();
         let partition = self.partition_mut(id)?;
         let Some(raised) = partition.fault.clone() else {
             return Err(Refusal::NotFaulted(id.to_string()));
@@ -211,7 +209,7 @@ impl State {
             Resolution::Retry => {}
             Resolution::Skip => {
                 skip(partition, &raised.fault)?;
-                let has_expired = marks_expired && matches!(raised.fault, Fault::SourceExpired { .. });
+                let has_expired = matches!(raised.fault, Fault::SourceExpired { .. });
                 if let Some(checkpoint) = partition.checkpoint.as_mut().filter(|_| has_expired) {
                     checkpoint.fingerprint = Some(EXPIRED);
                 }
@@ -234,7 +232,7 @@ impl State {
         let epoch = partition.epoch;
         let has_lost_overlap = was_compared && partition.overlap().is_none();
         let is_comparing = self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some();
-        if self.has_deadlines() && (is_comparing || had_common && has_lost_overlap) {
+        if is_comparing || had_common && has_lost_overlap {
             // A comparison that is under way has read the old position. And the queue may still have messages in common
             // with the target: without spans, the way back would copy them again, and no group could be placed in them.
             self.compare(id.stream, at);

@@ -11,15 +11,8 @@ use crate::name::Name;
 use crate::outcome::{Outcome, Refusal};
 use crate::stream::Stream;
 use crate::topic::Endpoint;
-use crate::version::LAST_FROZEN_VERSION;
 
 impl State {
-    /// False while a node of an earlier release may run, which would keep using the instance that the settings name.
-    #[must_use]
-    pub fn buses_follow_links(&self) -> bool {
-        self.cluster_version > LAST_FROZEN_VERSION
-    }
-
     /// The link that a topic follows, and the topic at the other instance. A link that has moved comes first.
     #[must_use]
     pub fn link_of(&self, topic: &Endpoint) -> Option<(&Link, Endpoint)> {
@@ -57,8 +50,7 @@ impl State {
     #[must_use]
     pub fn counterpart(&self, link: &Link, topic: &Endpoint) -> Option<Endpoint> {
         let spec = &link.spec;
-        if !self.buses_follow_links()
-            || link.extensions.is_spare
+        if link.extensions.is_spare
             || spec.direction != Direction::OneWay
             || ![&spec.source, &spec.target].contains(&&topic.instance)
         {

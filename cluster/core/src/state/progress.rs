@@ -9,12 +9,12 @@ use crate::partition::{Partition, PartitionId};
 
 impl State {
     /// Accepts or rejects each checkpoint on its own, so that a partition that moved does not hold back the others.
-    pub(super) fn record_progress(&mut self, node: NodeId, progress: &[Progress], entry: Entry) -> Outcome {
+    pub(super) fn record_progress(&mut self, node: NodeId, progress: &[Progress]) -> Outcome {
         let mut refused = 0;
         for report in progress {
             match self.partitions.get_mut(&report.partition) {
                 Some(partition) if advances(partition, node, &report.checkpoint) => {
-                    take(partition, &report.checkpoint, entry);
+                    partition.advance(&report.checkpoint);
                 }
                 _ => refused += 1,
             }
@@ -40,9 +40,7 @@ impl State {
         if !goes_back {
             return Err(Refusal::NotARewind);
         }
-        if entry.has_rule_versions() {
-            partition.furthest_next = partition.furthest();
-        }
+        partition.furthest_next = partition.furthest();
         partition.start_epoch();
         partition.target_incarnation = partition.target_incarnation.next();
         partition.rewinds = partition.rewinds.saturating_add(1);
@@ -54,16 +52,6 @@ impl State {
         let epoch = partition.epoch;
         self.compare_after_rewind(id, entry);
         Ok(Outcome::NewEpoch(epoch))
-    }
-}
-
-/// Stores a checkpoint that was accepted by [`advances`]. Log entries from before rule versions are applied without
-/// them, as when they were written.
-pub(super) fn take(partition: &mut Partition, new: &Checkpoint, entry: Entry) {
-    if entry.has_rule_versions() {
-        partition.advance(new);
-    } else {
-        partition.checkpoint = Some(new.clone());
     }
 }
 

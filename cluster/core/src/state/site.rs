@@ -48,11 +48,11 @@ impl State {
                 for one in operation.moves.iter_mut().filter(|one| !one.state.is_final()) {
                     if self.take_back(one, entry) {
                         one.state = MoveState::Cancelled;
-                    } else if entry.has_deadlines() {
+                    } else {
                         let _stopping = self.stop_operation(&one.link, StopCause::Abort, entry);
                     }
                 }
-                self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = entry.has_deadlines());
+                self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = true);
                 Ok(self.keep_operation(site, operation))
             }
             SiteCommand::Block { site, version, links } => {
@@ -132,9 +132,7 @@ impl State {
             }
             self.expect_no_site(name, Some(&spec.name))?;
             let follows = |other: &&Link| other.standby() != link.standby() && spec.has(&other.spec.name);
-            if self.links_cooperate()
-                && let Some(other) = self.neighbours(link, &link.primary).into_iter().find(follows)
-            {
+            if let Some(other) = self.neighbours(link, &link.primary).into_iter().find(follows) {
                 return Err(ShapeRefusal::SameSite(name.clone(), other.spec.name.clone()).into());
             }
         }

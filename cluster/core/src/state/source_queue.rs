@@ -41,9 +41,7 @@ impl State {
         }
         for SeenQueue { partition, queue } in queues {
             enter(self.partition_mut(partition)?, QueuePhase::Retired(queue.phase.end()), entry.at);
-            if entry.has_deadlines() {
-                self.give_up_history(partition.stream, entry.at);
-            }
+            self.give_up_history(partition.stream, entry.at);
         }
         Ok(Outcome::Done)
     }

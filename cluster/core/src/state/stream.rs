@@ -33,7 +33,7 @@ impl State {
         if self.streams.contains_key(&spec.name) || self.catalog.streams.contains_key(&spec.name) {
             return Err(Refusal::StreamExists(spec.name));
         }
-        self.check_stream(&spec, entry)?;
+        self.check_stream(&spec)?;
         let id = StreamId(entry.index);
         let name = spec.name.clone();
         let replayed_of = spec.delivery.dead_letters.clone();
@@ -77,7 +77,7 @@ impl State {
     }
 
     /// Checks a stream's configuration against the rest of the state.
-    fn check_stream(&self, spec: &StreamSpec, entry: Entry) -> Result<(), Refusal> {
+    fn check_stream(&self, spec: &StreamSpec) -> Result<(), Refusal> {
         if let Some(missing) = spec.instances().find(|instance| !self.instances.contains_key(*instance)) {
             return Err(Refusal::NoSuchInstance(missing.clone()));
         }
@@ -88,14 +88,10 @@ impl State {
         if spec.source == spec.target {
             return Err(Refusal::SameTopic);
         }
-        if entry.has_rule_versions()
-            && self.stream_names.rule_bytes(&self.streams).saturating_add(spec.text_bytes()) > MAXIMUM_RULE_BYTES
-        {
+        if self.stream_names.rule_bytes(&self.streams).saturating_add(spec.text_bytes()) > MAXIMUM_RULE_BYTES {
             return Err(Refusal::LimitReached { what: Limit::RuleBytes, maximum: MAXIMUM_RULE_BYTES });
         }
-        if entry.version >= 2
-            && let Some(twin) = self.duplicate_of(spec)
-        {
+        if let Some(twin) = self.duplicate_of(spec) {
             return Err(Refusal::DuplicateStream(twin.clone()));
         }
         Ok(())
@@ -128,7 +124,7 @@ impl State {
 
     /// Changes rules and options of an existing stream.
     pub(super) fn change_stream(&mut self, spec: &StreamSpec, entry: Entry) -> Result<Outcome, Refusal> {
-        self.check_stream(spec, entry)?;
+        self.check_stream(spec)?;
         let Some(stream) = self.streams.get_mut(&spec.name) else {
             return Err(Refusal::NoSuchStream(spec.name.clone()));
         };

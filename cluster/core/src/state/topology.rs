@@ -12,15 +12,8 @@ use crate::operation::OperationKind;
 use crate::outcome::{ShapeRefusal, SwitchRefusal};
 use crate::stream::Stream;
 use crate::topic::{DEAD_LETTER_PREFIX, Endpoint};
-use crate::version::LAST_FROZEN_VERSION;
 
 impl State {
-    /// False while a node of an earlier release may run, which treats each link on its own.
-    #[must_use]
-    pub fn links_cooperate(&self) -> bool {
-        self.cluster_version > LAST_FROZEN_VERSION
-    }
-
     #[must_use]
     pub fn link_of_stream(&self, stream: &Stream) -> Option<&Link> {
         self.links.get(&stream.link.as_ref()?.link)
@@ -184,7 +177,7 @@ impl State {
     /// True if `link` could copy from either instance of `leader`.
     #[must_use]
     pub fn can_follow(&self, link: &Link, leader: &Link) -> bool {
-        if !self.links_cooperate() || !link.is_mirror() || !leader.is_mirror() {
+        if !link.is_mirror() || !leader.is_mirror() {
             return false;
         }
         let ([source, _], [leaders_source, _]) = (link.declared(), leader.declared());
@@ -243,14 +236,11 @@ impl State {
         };
         let [one, other] = link.ends().map(root);
         let is_twin = others().any(|other| other.declared().iter().all(|end| link.has(end)));
-        self.links_cooperate() && link.is_mirror() && !is_twin && one.is_some() && one == other
+        link.is_mirror() && !is_twin && one.is_some() && one == other
     }
 
     /// Reason why other links, or a standby that is being filled, forbid a move.
     pub(super) fn move_obstacle(&self, link: &Link, kind: OperationKind) -> Option<SwitchRefusal> {
-        if !self.links_cooperate() {
-            return None;
-        }
         let (is_failover, before) = (kind == OperationKind::Failover, self.links_before(link));
         let gives_way = |other: &Link| other.ends() == link.ends() || (is_failover && self.can_follow(other, link));
         // Only one line of links can be turned around.

@@ -115,9 +115,9 @@ fn an_entry_larger_than_one_row_is_read_back() {
     let settings = settings(directory.path());
     let mut replica = open(&settings).unwrap();
     let mut command = stream("orders");
-    if let Command::CreateStream { spec } = command {
+    if let Command::PutStream { spec, .. } = command {
         let rules = Rules::of_tags(&"tag || ".repeat(300_000)).into();
-        command = Command::create_stream(StreamSpec { rules, ..spec.into() });
+        command = Command::create_stream(StreamSpec { rules, ..spec });
     }
     for (request, command) in [instance("one"), instance("two"), command].into_iter().enumerate() {
         replica.propose(proposal(request.try_into().unwrap(), command).0);

@@ -8,9 +8,6 @@ use zstd::stream::write::{Decoder, Encoder};
 use super::super::error::ConnectionError;
 use super::super::frame::{Frame, Taken, take};
 
-/// First version of the command set whose nodes read packed frames.
-pub(super) const PACKED_SINCE: u16 = 8;
-
 /// Messages below this size are packed, and overtake larger ones of other streams.
 pub(super) const SMALL_BYTES: usize = 16 * 1024;
 

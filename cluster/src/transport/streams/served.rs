@@ -19,7 +19,7 @@ use super::super::registry::ProcessGuard;
 use super::super::settings::{FRAME_OVERHEAD_BYTES, Settings};
 use super::credit::Credit;
 use super::outbox::{Large, Outbox, Small, outbox};
-use super::packing::{PACKED_SINCE, SMALL_BYTES};
+use super::packing::SMALL_BYTES;
 use super::{MAXIMUM_OPENING_BYTES, NotServed, StreamEnd};
 
 /// Number of end frames that may wait, in addition to the open streams.
@@ -46,8 +46,6 @@ struct Shared {
     room: Arc<Semaphore>,
     room_bytes: usize,
     maximum: usize,
-    /// False if the other node is of a release that cannot read packed frames.
-    can_pack: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -99,7 +97,7 @@ impl StreamSender {
     /// True if the connection compresses a message of this size.
     #[must_use]
     pub fn compresses(&self, bytes: usize) -> bool {
-        self.allows_compression && self.shared.can_pack && bytes < SMALL_BYTES
+        self.allows_compression && bytes < SMALL_BYTES
     }
 
     /// Waits until [`Self::has_credit`].
@@ -162,7 +160,6 @@ pub(crate) async fn serve<H: Handler>(
         room: Arc::new(Semaphore::new(room_bytes)),
         room_bytes,
         maximum: settings.stream_message_bytes,
-        can_pack: peer.identity.command_version >= PACKED_SINCE,
     });
     let mut served = Served {
         peer,

@@ -44,7 +44,6 @@ pub(crate) fn is_unbounded(who: &Identity) -> bool {
 pub(crate) fn check(who: &Identity, view: &State, command: &Command) -> Result<(), Error> {
     match command {
         Command::PutStream { spec, .. } if !who.sees_everything() => check_stream(who, view, spec),
-        Command::CreateStream { spec } if !who.sees_everything() => check_stream(who, view, &spec.clone().into()),
         _ => Ok(()),
     }
 }

@@ -26,7 +26,6 @@ const MAXIMUM_ENDS: usize = 4_096;
 pub(super) async fn with_ends(context: &AdminContext, command: Command) -> Command {
     let view = context.cluster.view();
     let started = match &command {
-        Command::CreateStream { spec } => Some(StreamSpec::from(spec.clone())),
         Command::PutStream { spec, before: ExpectedStream::Missing(DesiredState::Running | DesiredState::Paused) } => {
             Some(spec.clone())
         }

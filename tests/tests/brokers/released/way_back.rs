@@ -1,11 +1,11 @@
-//! A node of today writes the forms of the released build until its upgrade is finished.
+//! A node of today converts older data, and writes the forms of the previous release until its upgrade is finished.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use causeway_core::command::{CURRENT_VERSION, Envelope};
+use causeway_core::command::{CURRENT_VERSION, Envelope, OLDEST_VERSION};
 use causeway_core::state::State;
 use causeway_storage::db::{self, DEFAULT_CACHE_BYTES, Db};
 use causeway_storage::raft_log::EntryKind;
@@ -14,11 +14,8 @@ use causeway_tests::members::succeeded;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::json;
 
-/// Latest version of the command set that the released build reads.
-const RELEASED: u16 = 5;
-
-/// Files and folders that the released build keeps in a data directory.
-const FILES: [&str; 6] = ["IDENTITY", "LOCK", "STARTS", "database", "secret.key", "snapshots"];
+/// Files and folders that the previous release keeps in a data directory.
+const FILES: [&str; 7] = ["IDENTITY", "LOCK", "SETTLED", "STARTS", "database", "secret.key", "snapshots"];
 
 /// Latest version that the log and the snapshots of a stopped node need.
 fn stored_version(directory: &Path) -> u16 {
@@ -46,17 +43,14 @@ fn backup_version(node: &Node, file: &Path) -> u16 {
 
 /// Takes a running node that has copied with the data directory of the released build.
 pub(crate) fn check(node: &mut Node, folder: &Path) {
-    let unfinished = json!({ "from": RELEASED, "to": CURRENT_VERSION, "waiting_for": [] });
+    let unfinished = json!({ "from": OLDEST_VERSION, "to": CURRENT_VERSION, "waiting_for": [] });
     assert_eq!(node.get("/v1/status")["upgrade"], unfinished);
-    let new_feature = ["user", "create", "payers", "--role", "viewer", "--topics", "payments"];
-    let refused = String::from_utf8(node.command(&new_feature).stderr).unwrap();
-    assert!(refused.contains("CWY-0509") && refused.contains("causeway cluster finish-upgrade"), "{refused}");
     let backup = folder.join("before");
-    assert_eq!(backup_version(node, &backup), RELEASED);
+    assert_eq!(backup_version(node, &backup), OLDEST_VERSION);
     assert!(node.stop().success());
-    assert_eq!(stored_version(&node.data()), RELEASED);
+    assert_eq!(stored_version(&node.data()), OLDEST_VERSION);
     for file in fs::read_dir(node.data()).unwrap().map(|file| file.unwrap().file_name()) {
-        assert!(FILES.contains(&file.to_str().unwrap()), "the released build does not know {file:?}");
+        assert!(FILES.contains(&file.to_str().unwrap()), "the previous release does not know {file:?}");
     }
 
     // Neither a restore nor a restart finishes the upgrade.
@@ -77,7 +71,6 @@ pub(crate) fn check(node: &mut Node, folder: &Path) {
     assert_eq!(node.get("/v1/status")["upgrade"], unfinished);
 
     succeeded(&node.command(&["cluster", "finish-upgrade"]));
-    succeeded(&node.command(&new_feature));
     assert_eq!(backup_version(node, &folder.join("after")), CURRENT_VERSION);
     assert!(node.stop().success());
     assert_eq!(stored_version(&node.data()), CURRENT_VERSION);

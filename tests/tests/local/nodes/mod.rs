@@ -1,5 +1,6 @@
-//! Nodes without brokers: faults of a cluster, an upgrade and the sealing key.
+//! Nodes without brokers: faults of a cluster, upgrades and the sealing key.
 
+mod conversion;
 mod faults;
 mod rolling_upgrade;
 mod sealing_key;

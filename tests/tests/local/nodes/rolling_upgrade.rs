@@ -1,21 +1,18 @@
-//! Three nodes of this build run with the data of commit edc43e9. Until the upgrade is finished they keep its version
+//! Three nodes of this build run with the data of release 0.3.0. Until the upgrade is finished they keep its version
 //! and refuse new commands. `causeway-soak upgrade` mixes them with nodes of a released build, and goes back.
 
-use causeway_core::command::CURRENT_VERSION;
+use causeway_core::command::{CURRENT_VERSION, OLDEST_VERSION};
 use causeway_tests::members::{Members, succeeded};
-use causeway_tests::released::{released, unpack};
+use causeway_tests::released::unpack;
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::{Value, json};
 
 const REGIONS: [&str; 3] = ["hohhot", "hohhot", "qingdao"];
 
-/// Version of the command set of the data.
-const OLD: u16 = 5;
-
 const FINISH: &str = "causeway cluster finish-upgrade";
 
 /// A change that the old version cannot store.
-const NEW_FEATURE: [&str; 7] = ["user", "create", "payers", "--role", "viewer", "--topics", "payments"];
+const NEW_FEATURE: [&str; 5] = ["source", "update", "nightly", "--on-loss", "continue"];
 
 fn wait_upgrade(members: &Members, expected: &Value) {
     for place in 0..members.count() {
@@ -36,9 +33,10 @@ fn a_new_cluster_has_the_latest_version() {
 #[test]
 fn a_newer_build_changes_nothing_until_the_upgrade_is_finished() {
     let folder = tempfile::tempdir().unwrap();
-    unpack("data.tar.gz", "node", &folder.path().join("node-1"));
-    let mut members = Members::grow(folder.path(), released("token").trim(), &REGIONS, &NodeSettings::default());
-    let unfinished = json!({ "from": OLD, "to": CURRENT_VERSION, "waiting_for": [] });
+    unpack("cadf072/data.tar.gz", "node", &folder.path().join("node-1"));
+    let token = std::fs::read_to_string(folder.path().join("node-1/token")).unwrap();
+    let mut members = Members::grow(folder.path(), token.trim(), &REGIONS, &NodeSettings::default());
+    let unfinished = json!({ "from": OLDEST_VERSION, "to": CURRENT_VERSION, "waiting_for": [] });
     wait_upgrade(&members, &unfinished);
     members.carry_on("unfinished");
 
@@ -76,7 +74,10 @@ fn a_newer_build_changes_nothing_until_the_upgrade_is_finished() {
     members.start(2);
     members.wait_whole();
     for place in 0..members.count() {
-        members.wait("the new user to be everywhere", |members| members.node(place).try_get("/v1/users/payers"));
+        members.wait("the change to be everywhere", |members| {
+            let export = members.node(place).command(&["export"]).stdout;
+            String::from_utf8_lossy(&export).contains("on_loss: continue").then_some(())
+        });
     }
     wait_upgrade(&members, &Value::Null);
 }

@@ -6,14 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use causeway_core::bus::{Setting, Stored};
-use causeway_core::command::CURRENT_VERSION;
+use causeway_core::command::{CURRENT_VERSION, OLDEST_VERSION};
+use causeway_core::ids::NodeId;
 use causeway_core::instance::SecretReference;
 use causeway_core::link::{Link, Protection};
 use causeway_core::state::State;
 use causeway_secrets::SecretStore;
-use causeway_storage::snapshot_file::Snapshot;
+use causeway_storage::db::{self, DEFAULT_CACHE_BYTES, Db};
+use causeway_storage::raft_log::{EntryKind, Position};
+use causeway_storage::snapshot_file::{Snapshot, SnapshotHeader};
 use causeway_tests::members::succeeded;
-use causeway_tests::released::unpack;
+use causeway_tests::released::{released, unpack};
 use causeway_tests::scenario::node::{Node, NodeSettings};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -25,7 +28,8 @@ struct Release {
 }
 
 fn settings() -> NodeSettings {
-    NodeSettings { environment: vec![("SPARE_KEY".to_owned(), "key".to_owned())], ..NodeSettings::default() }
+    let environment = ["QD_AK", "SPARE_KEY"].map(|name| (name.to_owned(), "key".to_owned())).to_vec();
+    NodeSettings { environment, ..NodeSettings::default() }
 }
 
 fn read_backup(file: &Path) -> (u16, Vec<u8>) {
@@ -78,8 +82,30 @@ fn objects(state: &State, store: &SecretStore) -> Vec<String> {
 
 impl Release {
     fn unpack(commit: &str) -> Self {
+        Self::of(&format!("{commit}/data.tar.gz"))
+    }
+
+    fn of(archive: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        unpack(&format!("{commit}/data.tar.gz"), "node", folder.path());
+        unpack(archive, "node", folder.path());
+        Self::read(folder)
+    }
+
+    /// The archive of that commit has no backup, so one is made of the state as the release encoded it.
+    fn edc43e9() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        unpack("data.tar.gz", "node", folder.path());
+        let digits = causeway_tests::repository::read("cluster/core/src/testdata/state_v5.txt");
+        let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();
+        let (position, membership) = (Position { index: 1_000, term: 1 }, Default::default());
+        let header = SnapshotHeader { position, membership, command_version: 5, made_here: false };
+        let backup = Snapshot { header, state: digits.trim().as_bytes().chunks(2).map(byte).collect() };
+        fs::write(folder.path().join("backup"), backup.to_bytes().unwrap()).unwrap();
+        ["token", "export.yaml"].iter().for_each(|name| fs::write(folder.path().join(name), released(name)).unwrap());
+        Self::read(folder)
+    }
+
+    fn read(folder: TempDir) -> Self {
         let (version, bytes) = read_backup(&folder.path().join("backup"));
         Self { state: State::from_snapshot(version, &bytes).unwrap(), folder }
     }
@@ -94,8 +120,8 @@ impl Release {
 
     /// Checks that a running node has everything that the release stored, in the form of `version`.
     fn check(&self, node: &Node, version: u16) {
-        let unfinished = json!({ "from": self.state.cluster_version, "to": CURRENT_VERSION, "waiting_for": [] });
-        let upgrade = if version == self.state.cluster_version { unfinished } else { Value::Null };
+        let unfinished = json!({ "from": OLDEST_VERSION, "to": CURRENT_VERSION, "waiting_for": [] });
+        let upgrade = if version == OLDEST_VERSION { unfinished } else { Value::Null };
         node.wait_for("/v1/status", "its start", Duration::from_secs(60), |status| {
             status.is_object() && status["upgrade"] == upgrade
         });
@@ -145,10 +171,10 @@ impl Release {
     /// Starts a node with the released data, restarts it, finishes the upgrade and restarts it again.
     fn upgrade(&self, mut node: Node) {
         node.start_again();
-        self.check(&node, self.state.cluster_version);
+        self.check(&node, OLDEST_VERSION);
         assert!(node.stop().success());
         node.start_again();
-        self.check(&node, self.state.cluster_version);
+        self.check(&node, OLDEST_VERSION);
         let plan = succeeded(&node.command(&["cluster", "finish-upgrade", "--dry-run"]));
         for link in self.state.links.keys() {
             assert!(plan.contains(&format!("link {link} would also copy the dead letters")), "{plan}");
@@ -169,11 +195,10 @@ impl Release {
 }
 
 #[test]
-fn the_backup_of_1be1329_is_read_whole_and_written_unchanged() {
+fn the_backup_of_1be1329_is_read_whole() {
     let release = Release::unpack("1be1329");
     let (state, catalog) = (&release.state, &release.state.catalog);
-    assert_eq!((state.stored_version(), state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
-    assert_eq!(state.stored_version(), 6);
+    assert_eq!(state.cluster_version, 6);
     let counts = [state.instances.len(), state.streams.len(), state.links.len(), state.sites.len(), state.users.len()];
     assert_eq!(counts, [3, 3, 1, 1, 2]);
     assert_eq!([catalog.buses.len(), catalog.sources.len(), catalog.rules.len(), state.readers.len()], [1, 3, 1, 5]);
@@ -198,11 +223,14 @@ fn the_backup_of_1be1329_is_restored_whole_and_its_upgrade_finishes() {
 }
 
 #[test]
-fn the_backups_of_7e4d7b4_and_cadf072_are_read_whole_and_written_unchanged() {
+fn the_backups_of_7e4d7b4_and_cadf072_are_read_whole_and_the_later_is_written_unchanged() {
     for (commit, version) in [("7e4d7b4", 7), ("cadf072", 8)] {
         let release = Release::unpack(commit);
         let state = &release.state;
-        assert_eq!((version, state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
+        assert_eq!(state.cluster_version, version);
+        if version == OLDEST_VERSION {
+            assert_eq!((version, state.to_snapshot().unwrap()), read_backup(&release.path("backup")));
+        }
         let switched = state.links.values().filter(|link| link.extensions.moved_at.is_some());
         let teams = state.users.values().filter(|user| !user.spec.extensions.buses.is_empty());
         let counts = [state.links.len(), switched.count(), teams.count(), state.catalog.streams.len()];
@@ -230,6 +258,42 @@ fn the_data_directory_of_cadf072_opens_whole_and_its_upgrade_finishes() {
 #[test]
 fn the_backup_of_cadf072_is_restored_whole_and_its_upgrade_finishes() {
     restore_and_upgrade(&Release::unpack("cadf072"));
+}
+
+#[test]
+fn the_data_directory_of_edc43e9_opens_whole_and_its_upgrade_finishes() {
+    let release = Release::edc43e9();
+    release.upgrade(Node::kept(release.folder.path(), &release.token(), &settings()));
+}
+
+#[test]
+fn a_backup_of_edc43e9_is_restored_whole_and_its_upgrade_finishes() {
+    restore_and_upgrade(&Release::edc43e9());
+}
+
+#[test]
+fn the_data_directory_of_a_killed_node_of_7e4d7b4_opens_whole_and_its_upgrade_finishes() {
+    let release = Release::of("7e4d7b4/killed.tar.gz");
+    release.upgrade(Node::kept(release.folder.path(), &release.token(), &settings()));
+}
+
+/// These directories have only the first, empty snapshot, so all of their state comes from old log entries.
+#[test]
+fn the_log_of_each_release_leads_to_the_state_in_its_backup() {
+    let releases = ["1be1329", "7e4d7b4", "cadf072"].map(Release::unpack);
+    for release in releases.into_iter().chain([Release::of("7e4d7b4/killed.tar.gz")]) {
+        let (directory, file) = (release.path("data"), release.path("backup"));
+        let db = Db::open(&db::Settings { directory, node: NodeId(1), cache_bytes: DEFAULT_CACHE_BYTES }).unwrap();
+        // The node ran on after its backup.
+        let last = Snapshot::from_bytes(&fs::read(&file).unwrap(), &file).unwrap().header.position.index;
+        let mut state = State::default();
+        for entry in (2..=last.min(db.raft.last_index())).map(|index| db.raft.read(index).unwrap().unwrap()) {
+            if let (EntryKind::Normal, Some((_version, envelope))) = (entry.kind, entry.data.split_first_chunk::<2>()) {
+                state.replay(entry.position.index, &causeway_core::codec::decode(envelope).unwrap()).unwrap();
+            }
+        }
+        assert_eq!(state, release.state);
+    }
 }
 
 fn restore_and_upgrade(release: &Release) {

@@ -51,12 +51,10 @@ fn every_tag_and_variant_of_the_current_version_has_its_bytes() {
 }
 
 #[test]
-fn a_command_needs_a_later_version_than_a_release_exactly_if_it_has_a_new_variant() {
-    for version in RELEASED {
-        let released = released_variants(version);
-        for (command, variants) in samples_within::<Command>(version, None).0 {
-            let new = &variants - &released;
-            assert_eq!(command.since() > version, !new.is_empty(), "{version}: {new:?} in {command:?}");
-        }
+fn a_command_needs_a_later_version_than_the_previous_release_exactly_if_it_has_a_new_variant() {
+    let released = released_variants(OLDEST_VERSION);
+    for (command, variants) in samples_within::<Command>(OLDEST_VERSION, None).0 {
+        let new = &variants - &released;
+        assert_eq!(command.since() > OLDEST_VERSION, !new.is_empty(), "{new:?} in {command:?}");
     }
 }

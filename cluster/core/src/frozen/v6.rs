@@ -15,5 +15,5 @@ pub(crate) use self::bus::*;
 pub(crate) use self::instance::*;
 pub(crate) use self::link::*;
 pub(crate) use self::stream::*;
-use super::frozen::{Frozen, Map, frozen};
 use super::identifiers::*;
+use super::{Frozen, Map, frozen};

@@ -98,12 +98,6 @@ pub(crate) struct QueuePart {
 }
 
 impl Frozen<crate::queue_part::QueuePart> for QueuePart {
-    fn freeze(live: &crate::queue_part::QueuePart) -> Option<Self> {
-        let &crate::queue_part::QueuePart { ref broker, queue, lane } = live;
-        let is_marked = lane > 0 || broker.contains('\0');
-        Some(Self { broker: if is_marked { format!("{broker}\0{lane}") } else { broker.clone() }, queue })
-    }
-
     fn thaw(self) -> crate::queue_part::QueuePart {
         let marked = self.broker.rsplit_once('\0').and_then(|(name, lane)| Some((name.to_owned(), lane.parse().ok()?)));
         let (broker, lane) = marked.unwrap_or((self.broker, 0));

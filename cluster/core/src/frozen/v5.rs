@@ -2,11 +2,22 @@
 
 use std::sync::Arc;
 
-use super::frozen::{Frozen, Map, frozen};
 use super::identifiers::*;
 use super::v6::*;
+use super::{Frozen, Map, frozen};
+use crate::{instance, rules};
 
 frozen! {
+    /// Configuration of an instance without network, administrative name servers, gRPC or credential provider.
+    struct InstanceSpecV1 = instance::InstanceSpec {
+        name: Name, region: Name, name_servers: Vec<String>, credentials: Option<CredentialReferences>,
+        tls: Option<TlsSpec>,
+    } later { protocol, administration, network, cluster, extensions };
+    /// Configuration of a stream with a tag expression and three options.
+    struct StreamSpecV1 = stream::StreamSpec {
+        name: Name, source: Endpoint, target: Endpoint, start: StartPosition,
+        #[serde(rename = "tag_expression")] rules: Arc<String>, run: RunOptions,
+    } later { delivery, mapping, filter_at, consumer_group, about, networks, extensions };
     /// Configuration of an instance without a RocketMQ cluster.
     struct InstanceSpecV5 = instance::InstanceSpec {
         name: Name, region: Name, name_servers: Vec<String>, protocol: Protocol, administration: Vec<String>,
@@ -40,4 +51,17 @@ frozen! {
         resolved: Vec<ResolvedFault>, rewinds: u64, furthest_next: i64, activations: Vec<Activation>,
         parked: Vec<ParkedRecord>,
     } later { queue, group_offsets, extensions };
+}
+
+/// Rules as a tag expression.
+impl Frozen<rules::Rules> for String {
+    fn thaw(self) -> rules::Rules {
+        rules::Rules::of_tags(&self)
+    }
+}
+
+impl Frozen<instance::CredentialSource> for CredentialReferences {
+    fn thaw(self) -> instance::CredentialSource {
+        instance::CredentialSource::Parts(Frozen::thaw(self))
+    }
 }

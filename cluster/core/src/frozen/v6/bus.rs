@@ -13,10 +13,10 @@ frozen! {
     enum Object = bus::Object {
         Bus(Arc<BusSpec>), Source(Arc<SourceSpec>), Rule(Arc<RuleSpec>), Connection(Arc<ConnectionSpec>),
         Destination(Arc<DestinationSpec>), Secret(Arc<SecretSpec>),
-    } later { Stream };
+    };
     enum ObjectId = bus::ObjectId {
         Bus(Name), Source(Name), Rule(RuleId), Connection(Name), Destination(Name), Secret(Name),
-    } later { Stream };
+    };
     enum BusCommand = bus::BusCommand {
         Put { object: Object, expected: Option<u64>, ends: Map<String, i64> },
         Delete { id: ObjectId },
@@ -26,12 +26,12 @@ frozen! {
         Record { node: NodeId, reports: Vec<Report> },
         Decide { reader: ReaderId, at: Skip, decision: Decision },
         Replay { rules: Vec<RuleId>, replay: Option<Replay> },
-    } later { At, Move, LockDeadLetters, CloseDeadLetters };
+    };
     struct Report = bus::Report {
         reader: ReaderId, epoch: Epoch, revision: u64, progress: ReaderProgress, stop: Option<Stop>, releases: bool,
     };
     enum Decision = bus::Decision { Retry, Skip };
-    enum ReaderId = bus::ReaderId { Source(Name), Target { rule: RuleId, target: String } } later { Stream };
+    enum ReaderId = bus::ReaderId { Source(Name), Target { rule: RuleId, target: String } };
     struct Reader = bus::Reader {
         owner: Option<NodeId>, epoch: Epoch, revoked: bool, revision: u64, created_at: Timestamp, from: Timestamp,
         progress: ReaderProgress, stop: Option<Stop>, skips: Vec<Skip>, disabled_at: Option<Map<String, i64>>,
@@ -96,11 +96,6 @@ pub(crate) struct Stored<T> {
 }
 
 impl<F: Frozen<L> + Clone, L> Frozen<crate::bus::Stored<L>> for Stored<F> {
-    fn freeze(live: &crate::bus::Stored<L>) -> Option<Self> {
-        let &crate::bus::Stored { ref spec, version, created_at, bytes } = live;
-        Some(Self { spec: Frozen::freeze(spec)?, version, created_at, bytes })
-    }
-
     fn thaw(self) -> crate::bus::Stored<L> {
         let Self { spec, version, created_at, bytes } = self;
         crate::bus::Stored { spec: spec.thaw(), version, created_at, bytes }

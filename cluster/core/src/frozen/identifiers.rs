@@ -1,7 +1,7 @@
 //! The only types that frozen forms share with the live ones: identifiers and patterns, each stored as one number or
 //! one text. A test pins their bytes.
 
-use super::frozen::{Frozen, shared};
+use super::{Frozen, shared};
 pub(crate) use crate::ids::{
     ClusterId, Epoch, Generation, Incarnation, InstanceIdentity, LinkId, NodeId, RuleVersion, SealingKeyId, StreamId,
     Timestamp,

@@ -39,7 +39,7 @@ frozen! {
     };
     enum SwitchRefusal = outcome::SwitchRefusal {
         TwoWay, Paused, NoTopics, AlreadyPrimary, InProgress, DecisionPending, NotInProgress, AlreadyOpening,
-    } later { NotFromPrimary, OtherInProgress, Filling, Spare };
+    };
     struct SiteSpec = site::SiteSpec {
         name: Name, stages: Vec<Vec<Name>>, homes: Map<Name, Name>,
     } later { extensions };
@@ -65,7 +65,7 @@ frozen! {
         StreamFaulted(Name),
         NoAnswer(Name),
         Diverted(Name),
-    } later { Expired, FailedCheck };
+    };
     enum SiteCommand = site::SiteCommand {
         Put { spec: SiteSpec, expected: Option<u64> },
         Delete { site: Name },
@@ -77,5 +77,5 @@ frozen! {
         Skip { site: Name, version: u64, links: Vec<Name> },
         Abort { site: Name, version: u64 },
         EndWait { site: Name, version: u64, stage: u32 },
-    } later { Block, Accept };
+    };
 }

@@ -1,27 +1,51 @@
-//! Frozen form of the commands of versions 1 to 6. Their parts are in [`crate::compat`].
+//! Decodes log entries, and has the frozen form of the commands up to version 6.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
 
-use crate::codec;
-use crate::compat::frozen::{Frozen, Map, frozen};
-use crate::compat::identifiers::*;
-use crate::compat::v6::*;
-use crate::compat::{InstanceSpecV1, InstanceSpecV5, LinkSpecV5, StreamSpecV1, UserSpecV5};
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
-/// Returns true if the form of version 6 can express the whole command.
-#[must_use]
-pub fn fits_v6(command: &super::Command) -> bool {
-    Command::freeze(command).is_some()
-}
+use crate::command::Envelope;
+use crate::frozen::identifiers::*;
+use crate::frozen::v5::*;
+use crate::frozen::v6::*;
+use crate::frozen::{Frozen, Map, frozen};
+use crate::version::LAST_FROZEN_VERSION;
 
-/// Serializes a command in the form of version 6, which includes all earlier commands.
-pub fn serialize_v6<S: Serializer>(command: &super::Command, serializer: S) -> Result<S::Ok, S::Error> {
-    Command::freeze(command).ok_or_else(|| serde::ser::Error::custom(codec::Error::Newer))?.serialize(serializer)
-}
-
-/// Deserializes a command from the form of version 6.
-pub fn deserialize_v6<'de, D: Deserializer<'de>, C: From<super::Command>>(deserializer: D) -> Result<C, D::Error> {
+/// Deserializes a command from the form of version 6, in which nodes of version 8 also forward it.
+pub fn deserialize_v6<'de, D: Deserializer<'de>, C>(deserializer: D) -> Result<C, D::Error>
+where
+    C: From<crate::command::Command>,
+{
     Command::deserialize(deserializer).map(|frozen| C::from(frozen.thaw()))
+}
+
+#[derive(Deserialize)]
+struct ReadV6(#[serde(deserialize_with = "deserialize_v6")] crate::command::Command);
+
+impl<'de> Deserialize<'de> for Envelope {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_tuple(2, Fields)
+    }
+}
+
+struct Fields;
+
+impl<'de> Visitor<'de> for Fields {
+    type Value = Envelope;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Envelope")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<Envelope, A::Error> {
+        let (version, request, at) = fields.next_element()?.ok_or_else(|| de::Error::missing_field("version"))?;
+        let command = match version {
+            ..=LAST_FROZEN_VERSION => fields.next_element()?.map(|ReadV6(command)| command),
+            _ => fields.next_element()?,
+        };
+        Ok(Envelope { version, request, at, command: command.ok_or_else(|| de::Error::missing_field("command"))? })
+    }
 }
 
 frozen! {
@@ -93,7 +117,7 @@ frozen! {
         Bus(BusCommand),
         CopyBack { link: Name },
         Site(SiteCommand),
-    } later { MoveTopics, ReportProgress, Recovery, WithDeadline, Operation, Chore, WithEnds, EndSessions, NoteReplayedIn };
+    };
     enum ExpectedStream = command::ExpectedStream { Missing(DesiredState), Version(u64) };
     struct NewPartition = command::NewPartition { source: QueueId, target: QueueId };
     struct Progress = command::Progress { partition: PartitionId, checkpoint: Checkpoint };
