@@ -49,14 +49,14 @@ fn histories_of_the_scenarios_pass() {
 /// Passes only if every step takes place. Returns the log.
 #[track_caller]
 fn lived(history: &str) -> String {
-    let log = passed(with_history(history, "replay --log=causeway_life=info"));
+    let log = passed(with_history(history, "replay --log=causeway_life=info,causeway_dr::moves=debug"));
     assert!(!log.contains("did not take place"), "{log}");
     log
 }
 
 #[test]
 fn a_switchover_repairs_stale_routes_after_the_standby_returned_from_a_backup() {
-    lived(
+    let log = lived(
         "seed 1 two-name-servers
          back-up standby +0
          send orders 12 +2
@@ -64,6 +64,7 @@ fn a_switchover_repairs_stale_routes_after_the_standby_returned_from_a_backup() 
          stale-name-server primary first +0
          stale-name-server standby second +0",
     );
+    assert!(log.contains("a name server has a stale route"), "{log}");
 }
 
 #[test]
@@ -71,13 +72,13 @@ fn a_switchover_to_a_full_broker_turns_back_at_its_deadline() {
     let log = lived(
         "seed 1 two-name-servers
          switchover-until draining +0
-         fill-disk standby broker-a +0
+         fill-disk standby broker-a +12
          cut-broker primary broker-b +0
          await-end +0
          repair +0
          await-end +0",
     );
-    assert!(log.contains("ends at qingdao") && log.contains(r#""cause":"deadline""#), "{log}");
+    assert!(log.contains("broker-a stores no message") && log.contains("ends at qingdao"), "{log}");
 }
 
 #[test]

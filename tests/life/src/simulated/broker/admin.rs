@@ -149,8 +149,9 @@ impl Broker {
             attributes.extend(added.map(|(name, value)| (name.into(), value.into())));
         }
         // Brokers of 5.x skip an update that changes nothing.
-        self.version += u64::from(self.is_old || before.as_ref() != self.disk.topics.get(name));
-        self.register(Some(name));
+        let is_change = self.is_old || before.as_ref() != self.disk.topics.get(name);
+        self.version += u64::from(is_change);
+        self.register(is_change.then_some(name));
         Ok(())
     }
 
