@@ -14,7 +14,7 @@ use tokio::time::{Instant, interval, sleep, sleep_until};
 
 use self::rig::{QUEUES_OF_A_TOPIC, Rig, SOURCE};
 use crate::act::NODES;
-use crate::history::Setup;
+use crate::history::{Feature, Setup};
 use crate::simulated::{self, meter};
 use crate::world::World;
 
@@ -23,11 +23,11 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// Time in which a new link, or one with new topics, has copied and synced everything.
 const CREATION: Duration = Duration::from_secs(30);
 
-/// Time after which nothing of earlier work is left.
-const SETTLING: Duration = Duration::from_secs(130);
+/// Time after which the pulls of earlier work have ended.
+const SETTLING: Duration = Duration::from_secs(20);
 
 /// Time for a backlog of messages or events.
-const BURST: Duration = Duration::from_secs(3);
+const BURST: Duration = Duration::from_secs(2);
 
 const KIB: usize = 1_024;
 
@@ -37,11 +37,11 @@ const LIVE_MESSAGES: usize = 480;
 
 /// Sizes for the counts of instructions. A backlog is so much larger than a small one.
 const SMALL_BACKLOG: usize = 8;
-const MESSAGES: usize = 2_000;
-const LARGE_MESSAGES: usize = 64;
+const MESSAGES: usize = 1_000;
+const LARGE_MESSAGES: usize = 32;
 const LARGE_BODY: usize = 64 * KIB;
 const EVENTS: usize = 500;
-const IDLE_TOPICS: usize = 8;
+const IDLE_TOPICS: usize = 4;
 
 /// Has the C library make all copies above 8 KiB with `rep movsb`, which Valgrind counts once for each byte.
 const COPY_BY_BYTES: &str = "glibc.cpu.x86_rep_movsb_threshold=0x2000:glibc.cpu.x86_non_temporal_threshold=0x10000000";
@@ -76,7 +76,8 @@ async fn count_requests(world: Box<dyn World>) -> [Count; 3] {
     sleep(CREATION).await;
     let creation = span("creation", CREATION, rig.create_link(json!({}))).await;
     rig.expect_estate(&queues).await;
-    sleep(SETTLING).await;
+    // Until then, the creation still causes requests.
+    sleep(2 * MINUTE).await;
     let idle = span("idle", 2 * MINUTE, async {}).await;
     let send = async {
         let mut turns = interval((2 * MINUTE - BURST) / LIVE_MESSAGES as u32);
@@ -111,15 +112,16 @@ fn count_instructions() -> [Count; 5] {
     ]
 }
 
-/// The work that [`count_instructions`] runs under Valgrind: one node, in the region of both instances.
+/// The work that [`count_instructions`] runs under Valgrind: one node, in the region of both instances. It verifies
+/// no copies, because it would do that during later spans.
 pub(crate) fn work() {
-    simulated::run(setup(), None, async |world| {
+    simulated::run(setup().with([Feature::Unverified]), None, async |world| {
         let mut rig = Rig::start(world, 1).await;
-        let (orders, deliveries) = (rig.create_queue("orders").await, rig.create_queue("deliveries").await);
+        let ([orders], [deliveries]) = (rig.create_topic("orders").await, rig.create_topic("deliveries").await);
         rig.create_link(json!({ "topics": { "include": ["orders", "estate-*"] }, "delayed": false })).await;
         rig.create_bus("unruled", None).await;
         rig.create_bus("shop", Some(&deliveries)).await;
-        sleep(CREATION).await;
+        sleep(SETTLING).await;
 
         // The first round opens connections and fills pools of buffers. Its dumps have no name.
         for is_counted in [false, true] {
@@ -148,7 +150,7 @@ pub(crate) fn work() {
 
         idle_minute("idle").await;
         let queues = rig.create_estate(IDLE_TOPICS).await;
-        sleep(2 * CREATION).await;
+        sleep(CREATION).await;
         rig.expect_estate(&queues).await;
         idle_minute("idle queues").await;
     });

@@ -44,6 +44,8 @@ pub(crate) enum Feature {
     Dormant,
     /// Each instance has two.
     TwoNameServers,
+    /// Nodes do not verify copies in the background. No seed draws it.
+    Unverified,
 }
 
 /// The instance that can be hosted.

@@ -116,9 +116,10 @@ pub(crate) fn configuration(
     let (NodeAddresses { api, peer, routes }, name, region) = (addresses, NODES[node], INSTANCES[node]);
     let dormant =
         if setup.has(Feature::Dormant) { "[replication]\ndormant_from_queues = 1\nwatch_ms = 10000\n" } else { "" };
+    let unverified = if setup.has(Feature::Unverified) { "[verification]\nmessages_per_second = 0\n" } else { "" };
     format!(
         "version = 1\n[node]\nname = {name:?}\nregion = {region:?}\ndata_directory = {data:?}\n[http]\nlisten = {api:?}\n\
-         [cluster]\nlisten = {peer:?}\n[name_server]\nlisten = {routes:?}\ninstance = {:?}\n{dormant}",
+         [cluster]\nlisten = {peer:?}\n[name_server]\nlisten = {routes:?}\ninstance = {:?}\n{dormant}{unverified}",
         INSTANCES[routed]
     )
 }

@@ -1,6 +1,5 @@
-//! Nodes and two instances, with the topics, links and buses whose work is counted.
+//! Nodes and two instances of one broker each, with the topics, links and buses whose work is counted.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use causeway_rocketmq::wire::batch::Batch;
@@ -11,14 +10,12 @@ use serde_json::{Value, json};
 use crate::act::INSTANCES;
 use crate::api::{Api, text};
 use crate::wire::{Queue, Wire, carrying, frame, now_ms};
-use crate::world::{Enrolment, NodeChange, World};
+use crate::world::{BrokerChange, Enrolment, NodeChange, World};
 
 pub(super) const SOURCE: usize = 0;
 const TARGET: usize = 1;
 
-const BROKERS: usize = 2;
-const QUEUES_AT_A_BROKER: u64 = 4;
-pub(super) const QUEUES_OF_A_TOPIC: usize = BROKERS * QUEUES_AT_A_BROKER as usize;
+pub(super) const QUEUES_OF_A_TOPIC: usize = 8;
 
 pub(super) struct Rig {
     world: Box<dyn World>,
@@ -40,42 +37,36 @@ impl Rig {
         }
         for at in [SOURCE, TARGET] {
             let rocketmq = json!({ "name_servers": world.add_instance().await.name_servers });
+            world.change_broker(at, 1, BrokerChange::Stop).await;
             let instance = json!({ "name": INSTANCES[at], "region": INSTANCES[at % nodes], "rocketmq": rocketmq });
             api.insist("POST", "instances", &instance).await;
         }
         Self { world, api, wire: Wire::new(false, Duration::from_secs(3)), sent: 0 }
     }
 
-    /// Creates a topic with one queue at the source.
-    pub(super) async fn create_queue(&mut self, topic: &'static str) -> Queue {
+    /// Creates a topic at the source, and returns its queues.
+    pub(super) async fn create_topic<const QUEUES: usize>(&mut self, topic: &'static str) -> [Queue; QUEUES] {
         let address = self.world.broker_address(SOURCE, 0);
-        self.create_topic(&address, topic, 1).await;
-        Queue { address, topic, id: 0 }
-    }
-
-    async fn create_topic(&mut self, broker: &str, topic: &str, queues: u64) {
         let create = frame!(
             request::UPDATE_AND_CREATE_TOPIC,
             topic = topic,
-            readQueueNums = queues,
-            writeQueueNums = queues,
+            readQueueNums = QUEUES,
+            writeQueueNums = QUEUES,
             perm = 6,
             topicFilterType = "SINGLE_TAG",
         );
-        self.wire.expect(broker, create).await;
+        self.wire.expect(&address, create).await;
+        std::array::from_fn(|id| Queue { address: address.clone(), topic, id: id as u64 })
     }
 
     /// Creates topics at the source. Each has a group, which has consumed the one message of each queue.
     pub(super) async fn create_estate(&mut self, topics: usize) -> Vec<Queue> {
         let mut queues = Vec::new();
         for topic in (0..topics).map(|number| &*format!("estate-{number}").leak()) {
-            for broker in 0..BROKERS {
-                let address = self.world.broker_address(SOURCE, broker);
-                self.create_topic(&address, topic, QUEUES_AT_A_BROKER).await;
-                let group = json!({ "groupName": group_of(topic) });
-                self.wire.expect(&address, carrying(frame!(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP), group)).await;
-                queues.extend((0..QUEUES_AT_A_BROKER).map(|id| Queue { address: address.clone(), topic, id }));
-            }
+            queues.extend(self.create_topic::<QUEUES_OF_A_TOPIC>(topic).await);
+            let group = json!({ "groupName": group_of(topic) });
+            let create = carrying(frame!(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP), group);
+            self.wire.expect(&self.world.broker_address(SOURCE, 0), create).await;
         }
         for queue in &queues {
             self.send(queue, 1, 1_024).await;
@@ -87,7 +78,8 @@ impl Rig {
     /// Fails unless the target has the messages and offsets of [`Self::create_estate`].
     pub(super) async fn expect_estate(&mut self, queues: &[Queue]) {
         assert_eq!(self.copies(queues).await, queues.len(), "copies at the target");
-        for queue in self.queues_at(TARGET, queues) {
+        for queue in queues {
+            let queue = self.at(TARGET, queue);
             assert_eq!(self.wire.committed(&queue, &group_of(queue.topic)).await, Some(1), "offset in {queue:?}");
         }
     }
@@ -138,22 +130,18 @@ impl Rig {
         self.stored(TARGET, queues).await
     }
 
-    /// Number of messages at an instance, in the queues with these topics and ids.
-    pub(super) async fn stored<'a>(&mut self, at: usize, queues: impl IntoIterator<Item = &'a Queue>) -> usize {
+    /// Number of messages in these queues at an instance.
+    pub(super) async fn stored<'a>(&mut self, instance: usize, queues: impl IntoIterator<Item = &'a Queue>) -> usize {
         let mut sum = 0;
-        for queue in self.queues_at(at, queues) {
+        for queue in queues {
+            let queue = self.at(instance, queue);
             sum += self.wire.bound(&queue, request::GET_MAX_OFFSET).await as usize;
         }
         sum
     }
 
-    /// The queues with these topics and ids at all brokers of an instance.
-    fn queues_at<'a>(&self, at: usize, queues: impl IntoIterator<Item = &'a Queue>) -> Vec<Queue> {
-        let names = BTreeSet::from_iter(queues.into_iter().map(|queue| (queue.topic, queue.id)));
-        let at_broker = |broker| {
-            names.iter().map(move |&(topic, id)| Queue { address: self.world.broker_address(at, broker), topic, id })
-        };
-        (0..BROKERS).flat_map(at_broker).collect()
+    fn at(&self, instance: usize, queue: &Queue) -> Queue {
+        Queue { address: self.world.broker_address(instance, 0), ..*queue }
     }
 }
 
