@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::BrokerClocks;
 use dispatch::Dispatched;
+use futures::future::Either;
 use proxied::ProxiedConsumers;
 use pull::suggestions::Suggestions;
 use tokio::sync::Semaphore;
@@ -289,33 +290,35 @@ impl Client {
     }
 
     /// Signs an idempotent request and sends it over a connection.
-    pub(crate) async fn exchange(
+    ///
+    /// Every held pull contains this future, and an `async fn` would add two copies of the request to it.
+    pub(crate) fn exchange(
         &self,
         session: &Session,
         address: &str,
         request: Frame,
         timeout: Duration,
-    ) -> Result<Frame, Error> {
+    ) -> impl Future<Output = Result<Frame, Error>> {
         if tables::is_table(request.code) {
-            return Box::pin(self.exchange_table(session, address, request, timeout)).await;
+            return Either::Left(Either::Left(Box::pin(self.exchange_table(session, address, request, timeout))));
         }
         if self.is_repeated(&request) {
-            return Box::pin(self.exchange_repeated(session, address, request, timeout)).await;
+            return Either::Left(Either::Right(Box::pin(self.exchange_repeated(session, address, request, timeout))));
         }
-        self.exchange_unshared(session, address, request, timeout).await
+        Either::Right(self.exchange_unshared(session, address, request, timeout))
     }
 
-    async fn exchange_unshared(
+    fn exchange_unshared(
         &self,
         session: &Session,
         address: &str,
         request: Frame,
         timeout: Duration,
-    ) -> Result<Frame, Error> {
+    ) -> impl Future<Output = Result<Frame, Error>> {
         if releases::depends_on_release(request.code) {
-            return Box::pin(self.exchange_by_release(session, address, request, timeout)).await;
+            return Either::Left(Box::pin(self.exchange_by_release(session, address, request, timeout)));
         }
-        self.exchange_unchanged(session, address, request, timeout).await
+        Either::Right(self.exchange_unchanged(session, address, request, timeout))
     }
 
     async fn exchange_unchanged(
