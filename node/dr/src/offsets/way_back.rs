@@ -65,7 +65,7 @@ pub(super) fn has_new_target(partition: &Partition) -> bool {
 
 impl WayBack<'_> {
     /// False for an offset among copies that cannot be read any more. Only a node that had read them could translate
-    /// it, so the sync would disagree with `follow-group`.
+    /// it, so the sync would disagree with `resync-group`.
     pub(super) fn can_translate(&self, offset: i64) -> bool {
         let last = self.partition.checkpoint.as_ref().and_then(|done| done.last_copy);
         !self.is_removed || last.is_none_or(|last| last.target_offset < offset)

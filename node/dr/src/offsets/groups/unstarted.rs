@@ -62,7 +62,7 @@ fn find(ends: &Ends, scope: &Scope<'_>, Compared { source, target, .. }: &Compar
                 let found = *target.groups.get(&ends.target_names.full(&group))?.get(&there)?;
                 // If the link wrote it, the primary has had an offset, and has dropped it with the topic.
                 let is_own = partition.group_offsets.get(&group).is_some_and(|written| written.explains(found));
-                // `follow-group` sets a group back only to a restart, and the primary may have messages before that.
+                // `resync-group` sets a group back only to a restart, and the primary may have messages before that.
                 (!is_own || restarted_at(partition) > Some(0)).then_some(found)
             };
             let groups = readers.iter().filter(is_unstarted).filter(|full| at_target(full) > Some(0));
