@@ -145,12 +145,6 @@ pub enum Fatal {
         /// Latest supported version.
         supported: u16,
     },
-    /// An entry of an older release would have another effect today, which would make this node's state diverge.
-    #[error(
-        "log entry {index} has format {format}, and this release would apply it differently: start the previous \
-         release again, take a backup, and restore it with this release"
-    )]
-    Unreplayable { index: u64, format: u16 },
     /// A log entry or snapshot of a supported version cannot be decoded, because of a bug or tampering.
     #[error("{place} cannot be decoded: {reason}")]
     Undecodable {
@@ -264,7 +258,6 @@ impl Fatal {
                 | Storage::Wiped { .. },
             ) => ErrorCode::DataDirectory,
             Self::Storage(Storage::NewerFormat { .. }) | Self::UnknownVersion { .. } => ErrorCode::WrittenByNewer,
-            Self::Unreplayable { .. } => ErrorCode::NodeTooOld,
             Self::Storage(_) | Self::NoSnapshot { .. } => ErrorCode::StorageFailed,
             Self::Undecodable { .. } | Self::Raft { .. } | Self::Panicked { .. } | Self::Thread(_) => {
                 ErrorCode::Internal

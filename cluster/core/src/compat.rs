@@ -10,4 +10,3 @@ mod state;
 mod tests;
 
 pub use self::command::deserialize_v6;
-pub use self::replay::Unreplayable;

@@ -28,7 +28,7 @@ impl Tag {
     /// Name by which a serializer recognises a tag.
     const NAME: &str = "ExtensionTag";
 
-    pub(crate) const fn version(self) -> u16 {
+    const fn version(self) -> u16 {
         self.0 / 100
     }
 
@@ -97,12 +97,6 @@ macro_rules! extensions {
                 })*
                 Ok(false)
             }
-
-            fn forget_after(&mut self, version: u16) {
-                $(if $crate::extension::Tag($tag).version() > version {
-                    self.$field = Default::default();
-                })*
-            }
         }
     )*};
     ($($structs:tt)*) => {
@@ -117,9 +111,6 @@ pub(crate) trait Fields {
 
     /// Reads the value of a tag into its field. Returns false if the tag is unknown.
     fn read<'de, A: serde::de::MapAccess<'de>>(&mut self, tag: u16, map: &mut A) -> Result<bool, A::Error>;
-
-    /// Resets the fields of later versions.
-    fn forget_after(&mut self, version: u16);
 }
 
 /// Deserializes extensions, starting from their defaults.

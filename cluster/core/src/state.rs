@@ -46,7 +46,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::foreign_events::ForeignEvents;
-pub(crate) use self::refill::expect_gaps;
 use self::stream_names::StreamNames;
 use crate::audit::Trail;
 use crate::bus::{Catalog, EventStreamSpec, Reader, ReaderId, Stored};
@@ -127,14 +126,8 @@ impl<'de> Deserialize<'de> for State {
 
 impl State {
     pub fn apply(&mut self, index: u64, envelope: &Envelope) -> Outcome {
-        let entry = Entry::of(index, envelope);
-        let result = self.apply_command(&envelope.command, entry);
-        self.conclude(envelope, entry, result)
-    }
-
-    /// Does what follows each command: raises the version, adds the audit record and advances sites.
-    pub(crate) fn conclude(&mut self, envelope: &Envelope, entry: Entry, result: Result<Outcome, Refusal>) -> Outcome {
-        let outcome = match result {
+        let entry = Entry { index, version: envelope.version, at: envelope.at };
+        let outcome = match self.apply_command(&envelope.command, entry) {
             Ok(outcome) => {
                 self.cluster_version = self.cluster_version.max(envelope.version);
                 outcome
@@ -152,7 +145,7 @@ impl State {
         outcome
     }
 
-    pub(crate) fn apply_command(&mut self, command: &Command, entry: Entry) -> Result<Outcome, Refusal> {
+    fn apply_command(&mut self, command: &Command, entry: Entry) -> Result<Outcome, Refusal> {
         let at = entry.at;
         match command {
             Command::Initialise { cluster } => self.initialise(*cluster),
@@ -330,15 +323,11 @@ impl State {
 pub(crate) struct Entry {
     index: u64,
     /// Version of the command set.
-    version: u16,
-    pub(crate) at: Timestamp,
+    pub(crate) version: u16,
+    at: Timestamp,
 }
 
 impl Entry {
-    pub(crate) fn of(index: u64, envelope: &Envelope) -> Self {
-        Self { index, version: envelope.version, at: envelope.at }
-    }
-
     /// First version of an instance or stream created by this entry. Since the log index is used, it is higher than any
     /// version of a deleted object of the same name, so both cannot be confused.
     fn first_version(self) -> u64 {

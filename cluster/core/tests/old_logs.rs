@@ -1,8 +1,8 @@
 //! Old log entries have the effect that they had in release 0.3.0, so that replicas stay equal.
 //!
-//! `old_logs.bin` has random logs of versions 5 to 7, chosen so that each has an entry whose effect differs under the
-//! rules of version 8. With each entry comes the start of the SHA-256 of the state that the code of commit cadf072 had
-//! after it, in the live form.
+//! `old_logs.bin` has random logs of versions 5 to 7, chosen so that each has an entry whose effect depends on a guard
+//! of `compat/replay.rs`. In some, entries of version 7 follow the upgrade to 8. With each entry comes the start of the
+//! SHA-256 of the state that the code of commit cadf072 had after it, in the live form.
 
 #![allow(clippy::unwrap_used)] // A helper of a test fails the test.
 

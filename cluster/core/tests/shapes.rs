@@ -488,10 +488,9 @@ fn a_link_takes_over_an_excluded_topic() {
 }
 
 #[test]
-fn an_old_move_that_other_links_followed_is_not_replayed() {
-    let mut replica = Replica::new(7, &["ab", "ac"]);
-    let (link, to, fenced) = (name("ab"), name("b"), BTreeSet::new());
-    let command = Command::BeginOperation { link, kind: Failover, to, route_seconds: 0, lost_seconds: None, fenced };
-    let envelope = Envelope { version: 7, request: 0, at: Timestamp(99), command };
-    assert_eq!(replica.state.replay(99, &envelope), Err(causeway_core::compat::Unreplayable(7)));
+fn an_entry_of_an_unreleased_version_is_refused() {
+    let mut replica = Replica::new(7, &["ab"]);
+    replica.add_partitions();
+    let envelope = Envelope { version: 4, request: 0, at: Timestamp(99), command: Command::Note };
+    assert!(matches!(replica.state.replay(99, &envelope), Err(causeway_core::codec::Error::Unreleased(4))));
 }

@@ -4,7 +4,6 @@
 
 use causeway_core::codec;
 use causeway_core::command::{CURRENT_VERSION, Envelope};
-use causeway_core::compat::Unreplayable;
 use causeway_core::outcome::Outcome;
 use causeway_core::state::State;
 use serde::Serialize;
@@ -41,7 +40,7 @@ pub(crate) fn unwrap<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T
 
 /// Applies a stored entry of any released version.
 pub(crate) fn replay(state: &mut State, index: u64, envelope: &Envelope) -> Result<Outcome, Fatal> {
-    state.replay(index, envelope).map_err(|Unreplayable(format)| Fatal::Unreplayable { index, format })
+    state.replay(index, envelope).map_err(|error| undecodable(&format!("log entry {index}"), &error))
 }
 
 /// Separates the version from the value.

@@ -99,7 +99,7 @@ fn the_conversion_changes_the_form_and_keeps_the_state() {
         state.sites.clear();
         let expected = State { cluster_version: OLDEST_VERSION, ..state.clone() };
         let conversion = Envelope { version: OLDEST_VERSION, request: 0, at: Timestamp(0), command: Command::Note };
-        assert_eq!(state.replay(1, &conversion), Ok(Outcome::Done));
+        assert_eq!(state.replay(1, &conversion).unwrap(), Outcome::Done);
         assert_eq!(State::from_snapshot(OLDEST_VERSION, &state.to_snapshot().unwrap()).unwrap(), expected);
     }
 }

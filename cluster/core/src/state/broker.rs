@@ -17,13 +17,13 @@ type Renamed<'a> = BTreeMap<&'a str, &'a str>;
 impl State {
     /// Accepts or rejects each change on its own.
     pub(super) fn note_brokers(&mut self, id: InstanceIdentity, changes: &[BrokerChange], entry: Entry) -> Outcome {
-        let mut refused = 0;
+        let (mut refused, notes_losses) = (0, !self.has_lone_links());
         let mut instance = self.instances.values_mut().find(|instance| instance.identity == id);
         for change in changes {
             let is_taken = instance.as_mut().is_some_and(|instance| note(&mut instance.brokers, change));
             refused += usize::from(!is_taken);
             // A record is removed when its store was replaced.
-            if let Some(instance) = instance.as_mut().filter(|_| is_taken && change.after.is_none()) {
+            if let Some(instance) = instance.as_mut().filter(|_| notes_losses && is_taken && change.after.is_none()) {
                 instance.note_loss(entry.at, false);
             }
         }

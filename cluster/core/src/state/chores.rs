@@ -160,7 +160,7 @@ impl State {
     }
 
     /// Queues of a stream's target topic that an operator has given up.
-    pub(crate) fn retired_targets(&self, stream: &Stream) -> BTreeSet<QueueId> {
+    pub(super) fn retired_targets(&self, stream: &Stream) -> BTreeSet<QueueId> {
         let mut retired = self.target_queues(stream, |phase| matches!(phase, QueuePhase::Retired(_)));
         // The opposite stream may have begun when their broker was gone.
         let known = self.target_queues(stream, |_| true);

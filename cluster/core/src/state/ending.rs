@@ -54,7 +54,7 @@ impl State {
     /// Takes an operation back, or lets the driver give up its opening.
     pub(super) fn stop_operation(&mut self, name: &Name, cause: StopCause, entry: Entry) -> Result<Outcome, Refusal> {
         let current = self.links.get(name).and_then(|link| link.operation.clone());
-        let Some(operation) = current else {
+        let Some(operation) = current.filter(|_| !entry.is_old()) else {
             return self.abort_operation(name, entry);
         };
         let is_opening = operation.step == OperationStep::Opening;

@@ -48,7 +48,7 @@ impl State {
             return Ok(Outcome::Changed(present.version));
         }
         // A failover may wait for its lost instance for weeks.
-        if !present.spec.selects_like(spec) && present.is_moving() {
+        if !present.spec.selects_like(spec) && (present.is_moving() || entry.is_old()) {
             expect_idle(&present)?;
         }
         self.change_link(&present, spec, entry)
@@ -99,8 +99,8 @@ impl State {
                 && self.link_of_stream(stream).is_some_and(|link| !link.spec.selects_stream(stream))
         };
         let was_unlinked = self.instances.get(&spec.target).is_some_and(|target| target.extensions.was_unlinked)
-            || self.streams.values().any(is_excluded);
-        link.extensions.checks_shape = true;
+            || (!self.has_lone_links() && self.streams.values().any(is_excluded));
+        link.extensions.checks_shape = !self.has_lone_links();
         link.extensions.is_spare = self.closes_ring(&link);
         link.extensions.compares_topics = was_unlinked && !link.copies_both_ways();
         link.extensions.reset_at = link.extensions.compares_topics.then_some(at);
@@ -173,9 +173,9 @@ impl State {
         if !keep_streams {
             self.wake_spare(name, entry);
         }
-        let link = self.links.remove(name);
+        let link = self.links.remove(name).filter(|_| !self.has_lone_links());
         for end in link.iter().flat_map(Link::ends) {
-            let used = link.iter().flat_map(|link| self.brokers_of_link(link, end));
+            let used = link.iter().filter(|_| !entry.is_old()).flat_map(|link| self.brokers_of_link(link, end));
             let used = Vec::from_iter(used.map(str::to_owned));
             self.instances.entry(end.clone()).and_modify(|instance| {
                 instance.extensions.was_unlinked = true;
@@ -282,7 +282,7 @@ impl State {
     fn may_have_old_copies(&self, link: &Link) -> bool {
         let was_unlinked = |at: &Name| self.instances.get(at).is_some_and(|found| found.extensions.was_unlinked);
         link.spec.direction == Direction::OneWay
-            && !(link.is_moving() || link.undecided)
+            && !(link.is_moving() || link.undecided || self.needs_conversion())
             && link.copy_directions().into_iter().any(|(_, to)| was_unlinked(to))
     }
 }

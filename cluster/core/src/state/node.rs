@@ -30,7 +30,7 @@ impl State {
         }
         self.verify_spec(spec, Some(id))?;
         let latest = self.nodes.get(&id).filter(|node| node.starts > 0).map(|node| node.process);
-        match latest {
+        match latest.filter(|_| !entry.is_founding()) {
             // A retry without a response to the first attempt, which may have been committed: the epochs stay.
             Some(latest) if latest == process => {}
             // Delayed command of a previous process: the current one continues.

@@ -76,7 +76,7 @@ impl State {
         let mut link = self.expect_switchable(name, kind, to)?.clone();
         if kind == OperationKind::Switchover && !fenced.is_empty() {
             // An earlier fence may still stand at a broker that was away.
-            let earlier = link.fences.remove(&link.primary).unwrap_or_default();
+            let earlier = link.fences.remove(&link.primary).filter(|_| !entry.is_old()).unwrap_or_default();
             link.fences.insert(link.primary.clone(), fenced | &earlier);
         }
         self.switch(&link, (kind, to), (route_seconds, lost_seconds), entry)
@@ -99,16 +99,20 @@ impl State {
         let operation = Operation { kind, to: to.clone(), step, began, since, route_seconds, lost_seconds, waits_for };
         let mut link = Link { operation: Some(operation), ..before.clone() };
         (link.extensions.deadline_seconds, link.extensions.unfinished, link.extensions.unopened) = (None, None, None);
-        link.record_move(&before.primary, since);
+        if !entry.is_old() {
+            link.record_move(&before.primary, since);
+        }
         if kind == OperationKind::Failover {
-            for broker in self.brokers_of_followers(before) {
-                link.extensions.brokers.entry(before.primary.clone()).or_default().insert(broker);
+            if !self.has_lone_links() {
+                for broker in self.brokers_of_followers(before).into_iter().filter(|_| !entry.is_old()) {
+                    link.extensions.brokers.entry(before.primary.clone()).or_default().insert(broker);
+                }
+                self.lead(before, &before.primary, kind, entry);
+                link.extensions.lost_at = Some(since);
             }
-            self.lead(before, &before.primary, kind, entry);
-            link.extensions.lost_at = Some(since);
             // Consumers have left the lost instance.
             link.homes.values_mut().for_each(|home| *home = to.clone());
-            take_producers(&mut link, &to, since);
+            self.take_producers(&mut link, &to, since);
             // Messages that exist only at the lost instance are not copied before an operator decides. Pending
             // decisions about the new primary are obsolete.
             link.undecided = true;
@@ -163,7 +167,7 @@ impl State {
         });
         let opens = link.operation.as_ref().filter(|operation| operation.step == OperationStep::Opening);
         if let Some(to) = opens.map(|operation| operation.to.clone()) {
-            take_producers(&mut link, &to, now);
+            self.take_producers(&mut link, &to, now);
         }
         self.keep_link(link, now)
     }
@@ -179,7 +183,7 @@ impl State {
         }
     }
 
-    pub(crate) fn abort_operation(&mut self, name: &Name, entry: Entry) -> Result<Outcome, Refusal> {
+    pub(super) fn abort_operation(&mut self, name: &Name, entry: Entry) -> Result<Outcome, Refusal> {
         let link = self.links.get(name).ok_or_else(|| Refusal::NoSuchLink(name.clone()))?;
         let operation = link.abortable().map_err(|why| Refusal::CannotSwitch { link: name.clone(), why })?;
         let since = next_step(link, entry);
@@ -209,7 +213,7 @@ impl State {
     }
 
     fn end_delivery(&mut self, link: &mut Link, entry: Entry) {
-        link.extensions.delivered_until = Some(entry.at);
+        link.extensions.delivered_until = (!entry.is_old()).then_some(entry.at);
         self.restart_streams_from_standby(link);
     }
 
@@ -258,7 +262,7 @@ impl State {
             }
             partition.start_epoch();
         }
-        if !stretches.is_empty() {
+        if !stretches.is_empty() && !self.has_lone_links() {
             self.links
                 .entry(link.clone())
                 .and_modify(|link| _ = link.extensions.dropped_at.insert(of.clone(), entry.at));
@@ -269,6 +273,15 @@ impl State {
         let (link, now) = (Link { undecided: false, ..link.clone() }, later(link.changed_at, entry.at));
         self.set_members(&link, |from| from == link.standby(), entry)?;
         Ok(self.keep_link(link, now))
+    }
+
+    /// Makes an instance the primary. From then on, messages produced there are copied to the other one.
+    fn take_producers(&self, link: &mut Link, to: &Name, now: Timestamp) {
+        link.primary = to.clone();
+        link.both_ways_since.get_or_insert(now);
+        if !self.has_lone_links() {
+            link.extensions.moved_at = Some(now);
+        }
     }
 
     pub(super) fn report_progress(&mut self, id: LinkId, since: Timestamp, progress: &str) -> Outcome {
@@ -290,13 +303,6 @@ impl State {
         self.links.insert(link.spec.name.clone(), Link { version, changed_at: now, ..link });
         Outcome::Changed(version)
     }
-}
-
-/// Makes an instance the primary. From then on, messages produced there are copied to the other one.
-fn take_producers(link: &mut Link, to: &Name, now: Timestamp) {
-    link.primary = to.clone();
-    link.both_ways_since.get_or_insert(now);
-    link.extensions.moved_at = Some(now);
 }
 
 /// The last step of a failover, which closes the standby as soon as it answers.

@@ -196,6 +196,7 @@ impl State {
         resolution: Resolution,
         at: Timestamp,
     ) -> Result<Outcome, Refusal> {
+        let is_old = self.needs_conversion();
         let partition = self.partition_mut(id)?;
         let Some(raised) = partition.fault.clone() else {
             return Err(Refusal::NotFaulted(id.to_string()));
@@ -209,7 +210,7 @@ impl State {
             Resolution::Retry => {}
             Resolution::Skip => {
                 skip(partition, &raised.fault)?;
-                let has_expired = matches!(raised.fault, Fault::SourceExpired { .. });
+                let has_expired = !is_old && matches!(raised.fault, Fault::SourceExpired { .. });
                 if let Some(checkpoint) = partition.checkpoint.as_mut().filter(|_| has_expired) {
                     checkpoint.fingerprint = Some(EXPIRED);
                 }
@@ -232,7 +233,7 @@ impl State {
         let epoch = partition.epoch;
         let has_lost_overlap = was_compared && partition.overlap().is_none();
         let is_comparing = self.stream_by_id(id.stream).and_then(Stream::comparing_since).is_some();
-        if is_comparing || had_common && has_lost_overlap {
+        if !is_old && (is_comparing || had_common && has_lost_overlap) {
             // A comparison that is under way has read the old position. And the queue may still have messages in common
             // with the target: without spans, the way back would copy them again, and no group could be placed in them.
             self.compare(id.stream, at);

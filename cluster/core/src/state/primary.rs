@@ -50,7 +50,8 @@ impl State {
     #[must_use]
     pub fn counterpart(&self, link: &Link, topic: &Endpoint) -> Option<Endpoint> {
         let spec = &link.spec;
-        if link.extensions.is_spare
+        if self.has_lone_links()
+            || link.extensions.is_spare
             || spec.direction != Direction::OneWay
             || ![&spec.source, &spec.target].contains(&&topic.instance)
         {

@@ -61,13 +61,16 @@ impl State {
         for target in &rule.targets {
             let id = ReaderId::Target { rule: rule.id.clone(), target: target.id.clone() };
             let own_ends = if self.reads_in(&id, ends.read_in) { ends.offsets } else { &Offsets::new() };
+            let keeps_times = !self.has_lone_links();
             let reader = self.readers.entry(id).or_insert_with(|| new_reader(StartPosition::Latest, ends, entry));
             let reader = Arc::make_mut(reader);
             if before.is_some_and(|before| before.pattern != rule.pattern || before.target(&target.id) != Some(target))
             {
                 restart(reader, entry);
             }
-            note_enabled(&mut reader.extensions.disabled, rule.enabled, entry.at);
+            if keeps_times {
+                note_enabled(&mut reader.extensions.disabled, rule.enabled, entry.at);
+            }
             match (reader.disabled_at.take(), rule.enabled) {
                 (None, true) => {}
                 (Some(disabled_at), true) => {
@@ -213,7 +216,7 @@ impl State {
     }
 
     pub(super) fn record_readers(&mut self, node: NodeId, reports: &[Report], entry: Entry) -> Outcome {
-        let mut refused = 0_usize;
+        let (mut refused, has_extensions) = (0_usize, !self.has_lone_links());
         for report in reports {
             let owned = |reader: &&mut Arc<Reader>| reader.owner == Some(node) && reader.epoch == report.epoch;
             let Some(reader) = self.readers.get_mut(&report.reader).filter(owned).map(Arc::make_mut) else {
@@ -233,11 +236,13 @@ impl State {
                 Arc::make_mut(moved).copies.retain(|queue, _| !goes_back(queue));
             }
             let before = std::mem::replace(&mut reader.progress, report.progress.clone()).counts;
-            let counts = &mut reader.progress.counts;
-            // The run does not know of an event that an operator has just skipped.
-            counts.dropped = counts.dropped.max(before.dropped);
-            if counts.dropped > before.dropped || counts.missing > before.missing {
-                reader.extensions.lost_at = Some(entry.at);
+            if has_extensions {
+                let counts = &mut reader.progress.counts;
+                // The run does not know of an event that an operator has just skipped.
+                counts.dropped = counts.dropped.max(before.dropped);
+                if counts.dropped > before.dropped || counts.missing > before.missing {
+                    reader.extensions.lost_at = Some(entry.at);
+                }
             }
             let Reader { progress, skips, replay, .. } = reader;
             progress.positions.retain(|lane, _| !Replay::is_over(lane, replay.as_ref()));
@@ -248,7 +253,8 @@ impl State {
             let is_ahead = |at: &Skip| next(&report.progress, &at.queue) < Some(at.offsets.end);
             reader.extensions.given_up.retain(|skipped| is_ahead(&skipped.at));
             let mut stop = report.stop.clone().filter(|_| report.revision == reader.revision);
-            reader.extensions.retrying = stop.take_if(|stop| stop.problem.code == ErrorCode::DeliveryFailed.number());
+            reader.extensions.retrying =
+                stop.take_if(|stop| has_extensions && stop.problem.code == ErrorCode::DeliveryFailed.number());
             reader.stop = stop.or(reader.stop.take());
             if report.releases {
                 (reader.owner, reader.revoked) = (None, false);
@@ -271,7 +277,7 @@ impl State {
     /// refuses it cannot hold the reader for ever.
     #[must_use]
     pub fn kept_when_skipped(&self, id: &ReaderId) -> Option<&str> {
-        let reader = self.readers.get(id)?;
+        let reader = self.readers.get(id).filter(|_| !self.needs_conversion())?;
         let (stop, target) = reader.undecided().zip(self.catalog.target_of(id))?;
         let is_first = reader.extensions.given_up.iter().all(|skipped| skipped.at != stop.at);
         stop.event.as_deref().filter(|_| is_first && target.dead_letters.is_some())

@@ -48,13 +48,13 @@ impl State {
     fn refill(&mut self, link: &Name, waits_for: impl Fn(&Name, &str) -> bool, entry: Entry) -> Result<(), Refusal> {
         let before = self.expect_refillable(link)?;
         let standby = before.standby().clone();
-        let uncopied = self.uncopied_offsets(before);
+        let uncopied = (!entry.is_old()).then(|| self.uncopied_offsets(before));
         let is_kept = |stream: &&Stream| {
             let answers = |at| {
                 let in_use = self.brokers_of_link(before, at);
                 self.brokers_of_stream(stream, at).all(|broker| in_use.contains(broker) && waits_for(at, broker))
             };
-            self.watches_delayed(stream, &standby) && before.ends().into_iter().all(answers)
+            !entry.is_old() && self.watches_delayed(stream, &standby) && before.ends().into_iter().all(answers)
         };
         let streams = self.streams_of_link(link).filter(|stream| !is_kept(stream));
         let streams = Vec::from_iter(streams.map(|stream| stream.id));
@@ -64,9 +64,9 @@ impl State {
                 brokers.retain(|broker| waits_for(at, broker));
                 !brokers.is_empty()
             });
-            link.extensions.refilled_at = Some(entry.at);
-            link.extensions.refilled_undecided = link.undecided;
-            link.extensions.uncopied_before_refill = uncopied;
+            link.extensions.refilled_at = (!entry.is_old()).then_some(entry.at);
+            link.extensions.refilled_undecided = !entry.is_old() && link.undecided;
+            link.extensions.uncopied_before_refill = uncopied.unwrap_or_default();
         });
         Ok(())
     }
@@ -140,7 +140,7 @@ impl State {
 
     fn brokers_of_stream<'a>(&'a self, stream: &Stream, at: &Name) -> impl Iterator<Item = &'a str> + use<'a> {
         let is_source = stream.spec.source.instance == *at;
-        let retired = if is_source { BTreeSet::new() } else { self.retired_targets(stream) };
+        let retired = if is_source || self.needs_conversion() { BTreeSet::new() } else { self.retired_targets(stream) };
         let used = self.partitions_of(stream.id).filter(move |(_, partition)| {
             if is_source { !partition.queue.phase.is_over() } else { !retired.contains(&partition.target) }
         });
@@ -183,7 +183,7 @@ impl State {
         let before = self.clone();
         let mut stale = before.stale_streams(at, streams.iter().filter_map(|id| before.stream_by_id(*id)));
         // After a failover, any stream may have left out a delayed message that the instance was to deliver itself.
-        let delayed = stale.iter().filter(|stream| stream.keeps_delayed_of(at));
+        let delayed = stale.iter().filter(|stream| !entry.is_old() && stream.keeps_delayed_of(at));
         let mut links = delayed.filter_map(|stream| before.link_of_stream(stream));
         if let Some(link) = links.find(|link| link.extensions.lost_at.is_some()) {
             stale = before.stale_streams(at, stale.into_iter().chain(before.streams_of_link(&link.spec.name)));
@@ -191,14 +191,16 @@ impl State {
         if before.any_is_moving(&stale) {
             return;
         }
-        let has_kept_delayed = before.has_kept_delayed(at, &stale);
+        let has_kept_delayed = !entry.is_old() && before.has_kept_delayed(at, &stale);
         for link in before.links.values().filter(|link| stale.iter().any(|stream| stream.is_of_link(&link.spec.name))) {
             let (own, mut link) = (stale.iter().filter(|stream| stream.is_of_link(&link.spec.name)), link.clone());
-            link.extensions.written_before_refill = before.offsets_to_keep(&link, at, &stale);
+            if !entry.is_old() {
+                link.extensions.written_before_refill = before.offsets_to_keep(&link, at, &stale);
+            }
             own.for_each(|stream| self.reset_stream(&mut link, stream));
             link.extensions.reset_at = Some(entry.at);
             // Groups that have stayed at a standby go on there. The sync notices those whose offsets are lost.
-            if !(link.is_closed(at) && link.copies_both_ways()) {
+            if entry.is_old() || !(link.is_closed(at) && link.copies_both_ways()) {
                 expect_gaps(&mut link, at, entry);
             }
             // A backup may be from a time at which the topics were open.
@@ -283,7 +285,7 @@ impl State {
 
     /// Called when a stream brings old messages. Its target may have passed them on to other links before it lost them.
     fn compare_onward(&mut self, id: StreamId, at: Timestamp) {
-        let Some(stream) = self.stream_by_id(id) else { return };
+        let Some(stream) = self.stream_by_id(id).filter(|_| !self.needs_conversion()) else { return };
         let leads_on = |other: &&Stream| {
             other.spec.target != stream.spec.source
                 && other.comparing_since().is_none()
@@ -303,14 +305,14 @@ impl State {
             return;
         };
         let has_left_out = link.copies_both_ways() || link.extensions.reset_at.is_some();
-        if has_left_out && link.is_closed(&stream.spec.target.instance) && !link.is_moving() {
+        if !self.has_lone_links() && has_left_out && link.is_closed(&stream.spec.target.instance) && !link.is_moving() {
             self.compare(id.stream, entry.at);
-        } else if !link.may_fill(&stream.spec.target.instance) {
+        } else if !entry.is_old() && !link.may_fill(&stream.spec.target.instance) {
             if !self.compare_if_fed(id.stream, |spec| &spec.target, entry.at) {
                 self.compare_onward(id.stream, entry.at);
             }
             self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
-        } else if link.is_moving() {
+        } else if !entry.is_old() && link.is_moving() {
             // New copies would hide the loss from the refill that follows the move.
             self.partitions.get_mut(id).and_then(|partition| stop_if_twins_lost(partition, entry.at));
         }
@@ -325,10 +327,11 @@ impl State {
 
     /// Compares a stream if another link writes to one of its ends, and so can bring what that lacks. True if it does.
     pub(super) fn compare_if_fed(&mut self, id: StreamId, end: fn(&StreamSpec) -> &Endpoint, at: Timestamp) -> bool {
-        let is_fed = self.stream_by_id(id).is_some_and(|Stream { spec, .. }| {
-            let mut others = self.streams_using(end(spec)).into_iter().filter(|other| other.link.is_some());
-            others.any(|other| ![&spec.source, &spec.target].contains(&&other.spec.source))
-        });
+        let is_fed = !self.needs_conversion()
+            && self.stream_by_id(id).is_some_and(|Stream { spec, .. }| {
+                let mut others = self.streams_using(end(spec)).into_iter().filter(|other| other.link.is_some());
+                others.any(|other| ![&spec.source, &spec.target].contains(&&other.spec.source))
+            });
         if is_fed {
             self.compare(id, at);
         }
@@ -413,7 +416,8 @@ impl State {
             let here = overlap.spans.iter().filter(|span| span.queue == *queue);
             spans.extend(here.map(|span| span.reversed(partition.source(id).queue_id())));
         }
-        let compared = 0..end.or(spans.iter().map(|span| span.source.end).max())?;
+        let compared =
+            0..end.or(spans.iter().map(|span| span.source.end).max().filter(|_| !self.needs_conversion()))?;
         Some(Arc::new(Overlap { held: vec![compared.clone()], compared, spans, ..Overlap::default() }))
     }
 }
@@ -448,7 +452,7 @@ pub(super) fn close_again(link: &mut Link, at: &Name, entry: Entry) {
 
 /// Lets a link copy in both directions without a move of its own.
 pub(super) fn begin_way_back(link: &mut Link, entry: Entry) {
-    if !link.copies_both_ways() {
+    if !entry.is_old() && !link.copies_both_ways() {
         // The offsets of a trial consumer at the standby would be synced to the primary.
         link.homes.values_mut().for_each(|home| *home = link.primary.clone());
     }
@@ -456,7 +460,7 @@ pub(super) fn begin_way_back(link: &mut Link, entry: Entry) {
 }
 
 /// Prepares a link for an instance that lacks messages and offsets in its pending topics.
-pub(crate) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
+pub(super) fn expect_gaps(link: &mut Link, at: &Name, entry: Entry) {
     if !link.may_fill(at) {
         // The middle of a chain. The link before it brings its offsets, and may lose its own source meanwhile.
         begin_way_back(link, entry);

@@ -48,11 +48,11 @@ impl State {
                 for one in operation.moves.iter_mut().filter(|one| !one.state.is_final()) {
                     if self.take_back(one, entry) {
                         one.state = MoveState::Cancelled;
-                    } else {
+                    } else if !entry.is_old() {
                         let _stopping = self.stop_operation(&one.link, StopCause::Abort, entry);
                     }
                 }
-                self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = true);
+                self.sites.entry(site.clone()).and_modify(|site| site.extensions.is_aborted = !entry.is_old());
                 Ok(self.keep_operation(site, operation))
             }
             SiteCommand::Block { site, version, links } => {
@@ -132,7 +132,9 @@ impl State {
             }
             self.expect_no_site(name, Some(&spec.name))?;
             let follows = |other: &&Link| other.standby() != link.standby() && spec.has(&other.spec.name);
-            if let Some(other) = self.neighbours(link, &link.primary).into_iter().find(follows) {
+            if !self.has_lone_links()
+                && let Some(other) = self.neighbours(link, &link.primary).into_iter().find(follows)
+            {
                 return Err(ShapeRefusal::SameSite(name.clone(), other.spec.name.clone()).into());
             }
         }

@@ -41,7 +41,9 @@ impl State {
         }
         for SeenQueue { partition, queue } in queues {
             enter(self.partition_mut(partition)?, QueuePhase::Retired(queue.phase.end()), entry.at);
-            self.give_up_history(partition.stream, entry.at);
+            if !entry.is_old() {
+                self.give_up_history(partition.stream, entry.at);
+            }
         }
         Ok(Outcome::Done)
     }

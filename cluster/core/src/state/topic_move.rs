@@ -55,7 +55,7 @@ impl State {
     /// needs an operator. None if no other link has the stream that `link` needs.
     pub fn adoptable(&self, link: &Link, found: &FoundTopic) -> Result<Option<(&Link, Vec<&Stream>)>, Refusal> {
         let wanted = link.stream(link.spec.name.clone(), found);
-        let twin = self.duplicate_of(&wanted);
+        let twin = self.duplicate_of(&wanted).filter(|_| !self.needs_conversion());
         let Some(twin) = twin.and_then(|name| self.streams.get(name)) else { return Ok(None) };
         let Some(from) = self.link_of_stream(twin) else { return Ok(None) };
         let (streams, mut to) = (Vec::from_iter([twin].into_iter().chain(self.opposite_of(twin))), link.clone());
@@ -68,6 +68,9 @@ impl State {
 
     /// Returns true if the link has taken the topic over from another one.
     pub(super) fn adopt(&mut self, link: &Link, found: &FoundTopic, entry: Entry) -> Result<bool, Refusal> {
+        if entry.is_old() {
+            return Ok(false);
+        }
         let Some((from, streams)) = self.adoptable(link, found)? else { return Ok(false) };
         let (mut next, mut to) = (self.clone(), link.clone());
         self.prepare_move(from, &mut to, &streams)?;

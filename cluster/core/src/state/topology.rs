@@ -177,7 +177,7 @@ impl State {
     /// True if `link` could copy from either instance of `leader`.
     #[must_use]
     pub fn can_follow(&self, link: &Link, leader: &Link) -> bool {
-        if !link.is_mirror() || !leader.is_mirror() {
+        if self.has_lone_links() || !link.is_mirror() || !leader.is_mirror() {
             return false;
         }
         let ([source, _], [leaders_source, _]) = (link.declared(), leader.declared());
@@ -236,11 +236,14 @@ impl State {
         };
         let [one, other] = link.ends().map(root);
         let is_twin = others().any(|other| other.declared().iter().all(|end| link.has(end)));
-        link.is_mirror() && !is_twin && one.is_some() && one == other
+        !self.has_lone_links() && link.is_mirror() && !is_twin && one.is_some() && one == other
     }
 
     /// Reason why other links, or a standby that is being filled, forbid a move.
     pub(super) fn move_obstacle(&self, link: &Link, kind: OperationKind) -> Option<SwitchRefusal> {
+        if self.has_lone_links() {
+            return None;
+        }
         let (is_failover, before) = (kind == OperationKind::Failover, self.links_before(link));
         let gives_way = |other: &Link| other.ends() == link.ends() || (is_failover && self.can_follow(other, link));
         // Only one line of links can be turned around.
