@@ -38,7 +38,7 @@ const LIVE_MESSAGES: usize = 480;
 /// Sizes for the counts of instructions. A backlog is so much larger than a small one.
 const SMALL_BACKLOG: usize = 8;
 const MESSAGES: usize = 1_000;
-const LARGE_MESSAGES: usize = 32;
+const LARGE_MESSAGES: usize = 128;
 const LARGE_BODY: usize = 64 * KIB;
 const EVENTS: usize = 500;
 const IDLE_TOPICS: usize = 4;
