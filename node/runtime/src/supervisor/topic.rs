@@ -6,6 +6,9 @@
 //! queue count may differ from the source's. A target topic that disappeared after copies were written to it is not
 //! created again: only an operator knows whether it was deleted on purpose.
 //!
+//! Masters get a new topic one after the other, every node looks for it, and the first that finds it maps the queues
+//! for good. So a node that finds it half created waits for the rest, or completes it if it is closed at a standby.
+//!
 //! A topic of 4.x has no type. Its copy is `MIXED`, which also takes kinds of messages that come later. If the target
 //! refuses that, the copy gets the type of the messages that a sample shows.
 //!
@@ -86,6 +89,15 @@ pub(super) async fn target_queues(
     (role, may_create): (CurrentRole<'_>, bool),
 ) -> Result<BTreeSet<QueueId>, RequestError> {
     let route = match proven_route(client, end, brokers).await? {
+        Some(route) if may_create && brokers.is_empty() => {
+            match masters_awaited(client, end, &route, source.2).await? {
+                None => route,
+                Some(_) if role() == TopicRole::Standby && route.writable_queues().is_empty() => {
+                    make(client, end, source, role).await?
+                }
+                Some(masters) => whole_route(client, end, masters).await?,
+            }
+        }
         Some(route) => route,
         None if !may_create => {
             let why = format!(
@@ -126,18 +138,24 @@ async fn route_now(client: &Client, end: &Endpoint) -> Result<Option<Arc<Route>>
     }
 }
 
+/// Brokers of an instance; none behind proxies, which do not list them.
+async fn listed_brokers(client: &Client, end: &Endpoint) -> Result<Option<Vec<BrokerInfo>>, RequestError> {
+    match client.brokers().await {
+        Err(error) if matches!(code_of(&error), ErrorCode::Unreachable | ErrorCode::TimedOut) => {
+            Err(RequestError::of(end, &error))
+        }
+        listed => Ok(listed.ok()),
+    }
+}
+
 /// Fails if none of these brokers has a master. If `brokers` is empty, any broker of the instance counts.
 async fn expect_master(client: &Client, end: &Endpoint, brokers: &BTreeSet<&str>) -> Result<(), RequestError> {
-    let known = match client.brokers().await {
-        // Its brokers are known only from the topics that exist.
-        Ok(_) if client.is_hosted() && brokers.is_empty() => return Ok(()),
-        Ok(known) => known,
-        Err(error) if matches!(code_of(&error), ErrorCode::Unreachable | ErrorCode::TimedOut) => {
-            return Err(RequestError::of(end, &error));
-        }
-        // Proxies do not list their brokers, so their reply about the topic has to be enough.
-        Err(_) => return Ok(()),
-    };
+    // A proxy's reply about the topic has to be enough.
+    let Some(known) = listed_brokers(client, end).await? else { return Ok(()) };
+    // Its brokers are known only from the topics that exist.
+    if client.is_hosted() && brokers.is_empty() {
+        return Ok(());
+    }
     let mut masters = known.iter().filter(|broker| broker.master.is_some());
     if masters.any(|broker| brokers.is_empty() || brokers.contains(&*broker.name)) {
         return Ok(());
@@ -226,6 +244,27 @@ async fn make(
             changed.await.map_err(|error| RequestError::of(end, &error))?;
         }
     }
+    whole_route(client, end, masters).await
+}
+
+/// The number of masters, if a topic looks half created: some masters have their share of the `wanted` queues, and the
+/// others have none.
+async fn masters_awaited(
+    client: &Client,
+    end: &Endpoint,
+    route: &Route,
+    wanted: usize,
+) -> Result<Option<usize>, RequestError> {
+    if client.is_hosted() || route.write_queues().len() >= wanted {
+        return Ok(None);
+    }
+    let masters = listed_brokers(client, end).await?.iter().flatten().filter(|broker| broker.master.is_some()).count();
+    let has_shares = || route.brokers.iter().all(|entry| entry.write_queues == queues_per_master(wanted, masters));
+    Ok((masters_of(route) < masters && has_shares()).then_some(masters))
+}
+
+/// Waits a few seconds for a new topic to have a route to all masters.
+async fn whole_route(client: &Client, end: &Endpoint, masters: usize) -> Result<Arc<Route>, RequestError> {
     for pause in ROUTE_PAUSES {
         match client.refresh_route(&end.topic).await {
             // Masters register separately, and the first successful check decides which queues a stream uses.
@@ -350,133 +389,5 @@ pub(super) fn some(queues: BTreeSet<QueueId>, end: &Endpoint, how: &str) -> Resu
 }
 
 #[cfg(test)]
-mod tests {
-    use causeway_rocketmq::ClientSettings;
-    use causeway_rocketmq::stub::{Stub, StubOptions};
-
-    use super::*;
-
-    const STUB: &str = "stub";
-
-    async fn pair() -> (Stub, Client) {
-        let stub = Stub::start(StubOptions::default()).await.unwrap();
-        let client = Client::new(ClientSettings::new(vec![stub.address()])).unwrap();
-        (stub, client)
-    }
-
-    fn end() -> Endpoint {
-        Endpoint { instance: causeway_test_support::replica::name("hohhot"), topic: "orders".into() }
-    }
-
-    fn attributes(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-    }
-
-    #[test]
-    fn attributes_are_given_up_in_steps_and_nothing_is_tried_twice() {
-        let all = attributes(&[("message.type", "FIFO"), ("queue.type", "SimpleCQ")]);
-        let message_type = attributes(&[("message.type", "FIFO")]);
-        assert_eq!(attribute_attempts(&all), [all.clone(), message_type.clone(), BTreeMap::new()]);
-        assert_eq!(attribute_attempts(&message_type), [message_type.clone(), BTreeMap::new()]);
-        assert_eq!(attribute_attempts(&BTreeMap::new()), [BTreeMap::new()]);
-        let by_priority = attributes(&[("message.type", "PRIORITY")]);
-        assert_eq!(attribute_attempts(&by_priority), std::slice::from_ref(&by_priority));
-    }
-
-    #[test]
-    fn a_new_topic_is_like_the_source_but_writable_and_with_its_own_queue_count() {
-        let mut settings = TopicSettings::with_queues(16);
-        settings.permission = Permission(4);
-        settings.order = true;
-        settings.attributes = attributes(&[("message.type", "FIFO")]);
-        let source = BrokerTopic { broker: "a".into(), settings: settings.clone() };
-        let like = settings_like(&[source], 8);
-        assert_eq!((like.read_queues, like.write_queues, like.permission), (8, 8, Permission::READ_WRITE));
-        assert_eq!((like.order, like.attributes), (true, settings.attributes));
-        assert_eq!(settings_like(&[], 3), TopicSettings::with_queues(3));
-    }
-
-    #[test]
-    fn only_a_topic_with_priorities_keeps_its_queue_count_on_every_master() {
-        let on = |broker: &str, queues: u32, kind: &str| {
-            let attributes = attributes(&[("message.type", kind)]);
-            let settings = TopicSettings { attributes, ..TopicSettings::with_queues(queues) };
-            BrokerTopic { broker: broker.into(), settings }
-        };
-        let source = |kind: &str| [on("a", 4, kind), on("b", 8, kind)];
-        assert_eq!(queues_of_copy(&source("PRIORITY"), 12, 3), 8);
-        assert_eq!(queues_of_copy(&source("NORMAL"), 12, 3), 4);
-        assert_eq!(queues_of_copy(&[], 12, 3), 4);
-    }
-
-    #[test]
-    fn a_topic_without_usable_queues_is_said_so() {
-        let Err(failure) = named(Vec::new(), &end(), "read") else { panic!("no queue is enough") };
-        assert_eq!(failure.to_string(), "topic orders of instance hohhot has no queue that may be read");
-    }
-
-    #[tokio::test]
-    async fn a_topic_without_route_is_missing_only_where_a_broker_that_had_it_is_there() {
-        let (stub, client) = pair().await;
-        let read = async |brokers: &[&str]| {
-            source_queues(&client, &end(), &brokers.iter().copied().collect()).await.map_err(|failure| failure.code)
-        };
-        assert_eq!(read(&[]).await, Err(ErrorCode::TopicMissing));
-        assert_eq!(read(&["other", STUB]).await, Err(ErrorCode::TopicMissing));
-        assert_eq!(read(&["other"]).await, Err(ErrorCode::Unreachable), "the topic may still be at the other");
-        for without_master in [serde_json::json!({}), serde_json::json!({"1": stub.address()})] {
-            stub.store().listed = Some(without_master);
-            assert_eq!(read(&[]).await, Err(ErrorCode::Unreachable));
-            assert_eq!(read(&[STUB]).await, Err(ErrorCode::Unreachable));
-        }
-        stub.store().create_topic("orders", 2);
-        assert_eq!(read(&[STUB]).await.map(|queues| queues.len()), Ok(2), "a route needs no other proof");
-    }
-
-    #[tokio::test]
-    async fn a_target_topic_is_neither_called_gone_nor_made_while_its_broker_is_down() {
-        let (stub, client) = pair().await;
-        let look = async |brokers: &[&str], may_create| {
-            let source = (Some(&client), &end(), 3);
-            let may_create: (CurrentRole<'_>, _) = (&|| TopicRole::OfStream, may_create);
-            target_queues(&client, &end(), &brokers.iter().copied().collect(), source, may_create).await
-        };
-        let down = look(&["other"], false).await.unwrap_err();
-        assert_eq!(down.code, ErrorCode::Unreachable);
-        assert_eq!(down.to_string(), "topic orders of instance hohhot cannot be checked until broker other is back");
-        assert_eq!(look(&["other"], true).await.unwrap_err().code, ErrorCode::Unreachable);
-        let many = look(&["a", "b", "c", "d", "e", "f"], false).await.unwrap_err();
-        assert!(many.to_string().contains("(a, b, c, d and 2 more)"), "{many}");
-        assert_eq!(look(&[STUB], false).await.unwrap_err().code, ErrorCode::TopicMissing);
-        assert!(stub.store().own_route("orders").is_none(), "nothing was made");
-        assert_eq!(look(&[STUB], true).await.map(|queues| queues.len()), Ok(3));
-    }
-
-    #[tokio::test]
-    async fn what_is_kept_ready_is_closed_to_producers_and_takes_copies() {
-        let (_stub, client) = pair().await;
-        let none = BTreeSet::new();
-        let look = async |role: TopicRole| {
-            let queues = target_queues(&client, &end(), &none, (Some(&client), &end(), 3), (&|| role, true)).await;
-            (queues.map(|queues| queues.len()), client.refresh_route("orders").await.unwrap().writable_queues().len())
-        };
-        assert_eq!(look(TopicRole::Standby).await, (Ok(3), 0));
-        assert_eq!(look(TopicRole::Primary).await, (Ok(3), 0), "it was there already");
-        assert_eq!(look(TopicRole::OfStream).await.0.unwrap_err().code, ErrorCode::InstanceDenied);
-        let topics = ["orders", "elsewhere"].map(str::to_owned);
-        let open = async |goes_on: bool| client.set_writable(STUB, &topics, true, || goes_on).await;
-        assert_eq!([open(false).await, open(true).await, open(true).await], [Ok(0), Ok(1), Ok(0)]);
-        assert_eq!(look(TopicRole::OfStream).await, (Ok(3), 3));
-    }
-
-    #[tokio::test]
-    async fn a_topic_that_is_created_during_a_move_gets_its_new_role() {
-        use TopicRole::{Primary, Standby};
-        for (before, after, writable) in [(Standby, Primary, 3), (Primary, Standby, 0)] {
-            let (stub, client) = pair().await;
-            let role = || if stub.store().own_route("orders").is_some() { after } else { before };
-            target_queues(&client, &end(), &BTreeSet::new(), (None, &end(), 3), (&role, true)).await.unwrap();
-            assert_eq!(client.refresh_route("orders").await.unwrap().writable_queues().len(), writable);
-        }
-    }
-}
+#[path = "topic_tests.rs"]
+mod tests;
