@@ -2,8 +2,8 @@
 //!
 //! The name is `CAUSEWAY_` followed by the path of the key in capitals, with `_` for each dot. Variables take
 //! precedence over the file. Unknown variables that begin with `CAUSEWAY_` are ignored, because platforms set some
-//! themselves (a Kubernetes service named causeway creates `CAUSEWAY_PORT`). One that is similar to a key is reported
-//! in a note.
+//! themselves (a Kubernetes service named causeway creates `CAUSEWAY_PORT`). One that is similar to a key, or ends in a
+//! unit, is reported in a note.
 
 use crate::config::fault::{Fault, Origin};
 use crate::config::file::{Draft, Setting};
@@ -16,6 +16,9 @@ pub const PREFIX: &str = "CAUSEWAY_";
 
 /// Maximum edit distance between a variable and a similar key.
 const NEAR: usize = 2;
+
+/// Endings of keys that the variables of platforms do not have.
+const UNITS: [&str; 4] = ["_MS", "_BYTES", "_PERCENT", "_PER_SECOND"];
 
 /// Name of the variable that overrides a key.
 #[must_use]
@@ -34,7 +37,13 @@ pub fn apply(
         let Some(key) = keys::all().find(|key| variable(key) == name) else {
             let is_near = |variable: &String| distance(variable, &name) <= NEAR || is_abbreviation(&name, variable);
             let near = keys::all().map(variable).find(is_near);
-            notes.extend(near.map(|variable| format!("{name} is not read; did you mean {variable}?")));
+            notes.extend(match near {
+                Some(variable) => Some(format!("{name} is not read; did you mean {variable}?")),
+                None if UNITS.iter().any(|unit| name.ends_with(unit)) => {
+                    Some(format!("{name} is not read; list the keys with `causeway config example`"))
+                }
+                None => None,
+            });
             continue;
         };
         let origin = Origin::Variable(name);
@@ -93,6 +102,9 @@ mod tests {
             variables(&[("CAUSEWAY_NODE_DATA_DIR", "/data"), ("CAUSEWAY_NODE", "n"), ("CAUSEWAY_NODE_DATA", "")]);
         let loaded = crate::config::parse("version = 1", "f", short).expect("valid");
         assert_eq!(loaded.notes, ["CAUSEWAY_NODE_DATA_DIR is not read; did you mean CAUSEWAY_NODE_DATA_DIRECTORY?"]);
+        let removed = variables(&[("CAUSEWAY_REPLICATION_SETTLE_MS", "9000")]);
+        let loaded = crate::config::parse("version = 1", "f", removed).expect("valid");
+        assert!(loaded.notes[0].starts_with("CAUSEWAY_REPLICATION_SETTLE_MS is not read"), "{:?}", loaded.notes);
     }
 
     #[test]
