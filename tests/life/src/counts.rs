@@ -98,18 +98,25 @@ async fn count_requests(world: Box<dyn World>) -> [Count; 3] {
 fn count_instructions() -> [Count; 5] {
     let mut program = Command::new(std::env::current_exe().unwrap());
     program.arg("counted-work").env("GLIBC_TUNABLES", COPY_BY_BYTES);
-    let spans = callgrind::run(&["--instr-atstart=no", "--collect-atstart=no"], &program);
+    let spans = callgrind::run(&["--instr-atstart=no", "--collect-atstart=no", "--separate-callers1=*_mem*"], &program);
     let difference = |name, more: &str, less: &str| Count::new(name, spans[more].clone()).minus(&spans[less]);
     [
         difference("instructions for a copied message", "messages", "few messages").per(MESSAGES),
         difference("bytes moved for a KiB of a copied body", "large messages", "few large messages")
-            .only(|function| function.contains("memcpy") || function.contains("memmove"))
+            .only(copies_bytes)
             .per(LARGE_MESSAGES * LARGE_BODY / KIB),
         difference("instructions for a received event", "events without a rule", "few events").per(EVENTS),
         difference("instructions for a delivered event", "events", "events without a rule").per(EVENTS),
         difference("instructions for an idle queue in a minute", "idle queues", "idle")
             .per(IDLE_TOPICS * QUEUES_OF_A_TOPIC),
     ]
+}
+
+/// True for `memcpy` and `memmove`, named with their caller. A buffer that grows is left out: whether it moves depends
+/// on the allocator's free space, which differs from run to run.
+fn copies_bytes(function: &str) -> bool {
+    let names = |parts: [&str; 2]| parts.iter().any(|part| function.contains(part));
+    names(["__memcpy", "__memmove"]) && !names(["realloc", "reserve_inner"])
 }
 
 /// The work that [`count_instructions`] runs under Valgrind: one node, in the region of both instances. It verifies
