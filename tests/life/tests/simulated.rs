@@ -35,10 +35,11 @@ fn random_histories_pass() {
     println!("{}", passed(life("search --seeds 6 --seconds 60".split(' '))));
 }
 
-/// Without optimisation, all of them take 25 minutes. The soak in docs/contributing.md checks all.
+/// Without optimisation, all of them take 25 minutes. So this checks every ninth, and in CI's build every third.
 #[test]
-fn a_ninth_of_the_histories_of_mended_faults_pass() {
-    passed(with_files("check", "histories", 9));
+fn histories_of_mended_faults_pass() {
+    let step = std::env::var("CAUSEWAY_HISTORY_STEP").map_or(9, |step| step.parse().unwrap());
+    passed(with_files("check", "histories", step));
 }
 
 #[test]
@@ -92,6 +93,19 @@ fn a_failover_ends_while_name_servers_fail() {
          await-end +0",
     );
     assert!(log.contains("ends at hohhot"), "{log}");
+}
+
+#[test]
+fn a_failover_ends_only_when_a_silent_name_server_has_shown_the_old_primary_closed() {
+    let log = lived(
+        "seed 308 two-name-servers
+         cut-name-server primary second +0
+         failover first +40
+         repair +0
+         await-end +1",
+    );
+    let (before, after) = log.split_once("STEP repair").unwrap();
+    assert!(before.contains("the routes cannot be read back") && after.contains("ends at hohhot"), "{log}");
 }
 
 #[test]

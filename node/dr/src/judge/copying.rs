@@ -161,6 +161,7 @@ fn topics(facts: &Facts<'_>) -> Vec<Option<Finding>> {
         Some(primary.uncounted()).filter(|messages| *messages > 0).map(Finding::NewQueues),
         any(primary.unfollowed.iter().filter(|topic| !left_out.contains_key(*topic)).cloned(), Finding::TopicsNew),
         any(primary.closed.iter().filter(|_| was_opened).cloned(), Finding::TopicsClosed),
+        any(primary.silent_name_servers.clone(), Finding::NameServersSilent),
     ]);
     found
 }

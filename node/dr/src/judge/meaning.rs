@@ -8,6 +8,7 @@ impl Kind {
         match self {
             Self::PrimaryAway => "the primary is unreachable",
             Self::PrimaryBrokersAway => "brokers of the primary are unreachable",
+            Self::NameServersSilent => "name servers of the primary are silent",
             Self::PrimaryAnswers => "the primary still answers",
             Self::LinkPaused => "the link is paused",
             Self::NoTopics => "no topic is replicated",

@@ -110,6 +110,7 @@ table! {
     Copying {
         [warn    refuse  -       -       refuse] PrimaryAway(RequestError)
         [warn    refuse  force   refuse  refuse] PrimaryBrokersAway(Vec<String>, u64)
+        [warn    refuse  -       -       -     ] NameServersSilent(Vec<String>)
         [-       -       force   refuse  -     ] PrimaryAnswers
         [refuse  refuse  warn    refuse  -     ] LinkPaused
         [refuse  refuse  warn    refuse  -     ] NoTopics

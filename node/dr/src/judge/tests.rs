@@ -151,6 +151,7 @@ fn each_fact_is_one_finding_with_its_verdicts() {
         ("primary_answers: - - force refuse -", |it| it.instances.silent_at_primary = Known(Vec::new())),
         ("primary_away: warn refuse - - refuse", |it| it.instances.silent_at_primary = Unknown(away())),
         ("primary_brokers_away: warn refuse force refuse refuse", |it| it.instances.silent_at_primary = Known(some())),
+        ("name_servers_silent: warn refuse - - -", |it| edit(&mut it.instances.primary).silent_name_servers = some()),
         ("primary_unknown: warn warn - - refuse", |it| it.instances.primary = Unknown(away())),
         ("topics_stopped: refuse refuse warn warn -", |it| it.node.streams[0].condition.state = RunState::Faulted),
         ("topics_interrupted: refuse force warn warn -", |it| it.node.streams[0].condition.state = RunState::Blocked),

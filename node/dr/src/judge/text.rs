@@ -38,6 +38,9 @@ fn message(finding: &Finding, facts: &Facts<'_>, question: Question) -> String {
             joined(away),
             is_or_are(*lag, "message")
         ),
+        NameServersSilent(silent) => {
+            format!("name servers of {from} are silent, and could lead producers there after a move: {}", named(silent))
+        }
         PrimaryAnswers => format!("{from} answers, so a switchover is safer"),
         LinkPaused => "the link is paused: nothing is copied".to_owned(),
         NoTopics => "no topic is copied yet".to_owned(),
@@ -280,6 +283,9 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
     let lacks_queues = facts.instances.proof.known().is_some_and(|proof| proof.lacks_queues);
     Some(match finding {
         PrimaryBrokersAway(away, _) => start_or_retire(from, away.first()?),
+        NameServersSilent(_) => {
+            format!("start them, or list only the others: causeway instance update {from} --name-server HOST:PORT")
+        }
         StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
         PrimaryAway(_) | RuleWaits(_) => format!("if {from} is lost: causeway link failover {name} --to {to}"),
         PrimaryUnopened(_) | PrimaryUnknown(_) | TopicsUnknown(_) => format!("causeway instance test {from}"),

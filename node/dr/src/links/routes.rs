@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use causeway_rocketmq::{BrokerRoute, Client, Error, Route, TopicSettings};
 use futures::future::join_all;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use tokio::time::{Instant, timeout};
 
 use crate::links::liveness::{REQUEST_TIMEOUT, silence};
@@ -116,12 +116,19 @@ impl Routes {
         routes.filter_map(|route| route.broker(master)).any(|entry| entry.permission.is_writable())
     }
 
-    /// Checks that every name server shows the topics as open, or none that answers does. One that is down starts
-    /// empty, and gets all topics. A silent one may have missed a change for good.
+    /// Name servers that may be running, and do not answer.
+    pub(crate) fn silent(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.unanswered.iter().filter(|(_, server)| !server.is_down).map(|(address, _)| address)
+    }
+
+    /// Checks that every name server shows the topics as open, or that none does. One that is down starts empty, and
+    /// gets all topics. A silent one may have missed a change for good.
     pub(crate) fn expect(&self, tables: &Tables, writable: bool) -> Result<(), String> {
-        let is_needed = |server: &&Unanswered| self.listings.is_empty() || writable && !server.is_down;
+        let is_needed = |server: &&Unanswered| self.listings.is_empty() || !server.is_down;
         if let Some(Unanswered { why, .. }) = self.unanswered.values().find(is_needed) {
-            return Err(format!("the routes cannot be read back: {why}"));
+            return Err(format!(
+                "the routes cannot be read back: {why}; start the name server, or remove it from the instance"
+            ));
         }
         match self.differences(tables).find(|found| writable || found.is_offered()) {
             Some(Difference { name_server, broker, topic, .. }) if writable => Err(format!(
@@ -148,7 +155,9 @@ async fn listing(client: &Client, address: &Arc<str>, topics: &[String]) -> Resu
         why: error.to_string(),
     };
     let late = |_| Unanswered { why: silence(address), is_down: false };
-    let brokers = timeout(REQUEST_TIMEOUT, client.brokers_at(address)).await.map_err(late)?.map_err(failed)?;
+    // A request can join an attempt to connect that is about to time out. The next one gets all of its time.
+    let brokers = client.brokers_at(address).or_else(|_| client.brokers_at(address));
+    let brokers = timeout(REQUEST_TIMEOUT, brokers).await.map_err(late)?.map_err(failed)?;
     let asked = futures::stream::iter(topics).map(|topic| async {
         match client.route_at(address, topic).await {
             // A static topic must not hide the others. Its stream reports it.
@@ -161,4 +170,20 @@ async fn listing(client: &Client, address: &Arc<str>, topics: &[String]) -> Resu
         masters: brokers.into_iter().filter_map(|info| Some((info.name, info.master?))).collect(),
         routes: routes.into_iter().flatten().map(|route| (Arc::clone(&route.topic), route)).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn opening_and_closing_wait_for_a_silent_name_server_and_not_for_one_that_is_down() {
+        for (writable, is_down) in [(true, true), (true, false), (false, true), (false, false)] {
+            let routes = Routes {
+                listings: [("first".into(), Listing { masters: BTreeMap::new(), routes: BTreeMap::new() })].into(),
+                unanswered: [("second".into(), Unanswered { why: String::new(), is_down })].into(),
+            };
+            assert_eq!(routes.expect(&Tables::new(), writable).is_ok(), is_down, "writable: {writable}");
+        }
+    }
 }

@@ -32,6 +32,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Primary {
     /// Topics for which a name server gives producers no queue.
     pub closed: BTreeSet<String>,
+    /// Name servers at which a move could not see the topics close.
+    pub silent_name_servers: Vec<String>,
     /// Topics of the link that no master has.
     pub missing: BTreeSet<String>,
     /// Partitions whose master answers, and does not have their topic.
@@ -124,6 +126,7 @@ async fn ask(instances: &Arc<ClientPool>, view: &State, link: &Link) -> Result<P
             .cloned()
             .collect(),
         closed: moved.into_iter().filter(is_closed).collect(),
+        silent_name_servers: routes.silent().filter(|_| client.can_close()).map(ToString::to_string).collect(),
         unfollowed: unfollowed.into_iter().collect(),
         dead_letters,
         unread,
