@@ -363,7 +363,8 @@ impl Batcher {
         }
         if let Some(shared) = self.shared.take() {
             self.previous = self.batch.len();
-            ready.message = Some(outgoing(Content::Batch(self.batch.take()), shared));
+            let messages = u32::try_from(self.batch.count()).unwrap_or(u32::MAX);
+            ready.message = Some(outgoing(messages, Content::Batch(self.batch.take()), shared));
         }
         ready.bytes = ready.message.as_ref().map_or(0, |message| match &message.content {
             Content::Batch(bytes) => bytes.len(),
@@ -454,13 +455,13 @@ fn add(
     let properties = writer.checked_alone(record, past).map_err(|error| error.to_string())?;
     let content =
         Content::Single { body: Bytes::clone(&record.body), properties: properties.freeze(), flag: record.flag };
-    Ok(Added::Single(outgoing(content, own)))
+    Ok(Added::Single(outgoing(1, content, own)))
 }
 
-fn outgoing(content: Content, shared: Shared) -> OutgoingBatch {
+fn outgoing(messages: u32, content: Content, shared: Shared) -> OutgoingBatch {
     OutgoingBatch {
         sys_flag: shared.sys_flag,
         reconsume_times: shared.reconsume_times,
-        ..OutgoingBatch::new(content, shared.born_timestamp)
+        ..OutgoingBatch::counted(messages, content, shared.born_timestamp)
     }
 }

@@ -217,8 +217,9 @@ proptest! {
             let sent = offsets(&ready);
             prop_assert_eq!(ready.messages, i64::try_from(sent.len()).unwrap());
             prop_assert!(sent.len() == 1 || ready.bytes <= LIMITS.batch_bytes);
-            if let Some(OutgoingBatch { content: Content::Batch(bytes), .. }) = &ready.message {
+            if let Some(OutgoingBatch { content: Content::Batch(bytes), messages, .. }) = &ready.message {
                 prop_assert!(bytes.len() <= LIMITS.message_bytes);
+                prop_assert_eq!(*messages, batch::count(bytes));
             }
             seen.extend(sent);
         }

@@ -48,6 +48,8 @@ pub type Permit = Arc<dyn Fn() -> bool + Send + Sync>;
 #[derive(Clone)]
 pub struct OutgoingBatch {
     pub content: Content,
+    /// Number of messages in the content.
+    pub messages: u32,
     /// Bits of [`sys_flag`]: compression flag and type only. Shared by all messages.
     pub sys_flag: i32,
     /// Born timestamp of all messages, in ms since 1970.
@@ -91,8 +93,14 @@ pub enum Content {
 
 impl OutgoingBatch {
     pub fn new(content: Content, born_timestamp: i64) -> Self {
+        Self::counted(content.messages(), content, born_timestamp)
+    }
+
+    /// For a caller that knows the number of messages. To count those of a large batch misses the CPU's cache for each.
+    pub fn counted(messages: u32, content: Content, born_timestamp: i64) -> Self {
         Self {
             content,
+            messages,
             sys_flag: 0,
             born_timestamp,
             reconsume_times: 0,
@@ -149,8 +157,8 @@ impl Client {
     /// Waits until the quota of the instance has room for a send, if it has throttled any.
     pub async fn wait_for_quota(&self, message: &OutgoingBatch) {
         let pace = &self.inner.settings.budget.quota.sends;
-        if pace.largest_request().is_some() && !self.is_too_many(message.content.messages()) {
-            Box::pin(pace.wait(message.content.messages())).await;
+        if pace.largest_request().is_some() && !self.is_too_many(message.messages) {
+            Box::pin(pace.wait(message.messages)).await;
         }
     }
 
@@ -161,7 +169,7 @@ impl Client {
         is_typed: bool,
     ) -> Result<SendOutcome, Refusal> {
         let settings = &self.inner.settings;
-        let (quota, messages) = (&settings.budget.quota, message.content.messages());
+        let (quota, messages) = (&settings.budget.quota, message.messages);
         if self.is_too_many(messages) {
             return Err(Refusal::TooLarge(format!("the instance takes no batch of {messages} messages")));
         }
