@@ -10,6 +10,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use causeway_core::link::GroupTopic;
+use causeway_core::state::State;
+use causeway_core::stream::Stream;
+use causeway_core::topic::QueueId;
 use causeway_replication::clock;
 use tokio::time::Instant;
 
@@ -131,44 +134,40 @@ pub(super) fn want_behind(source: &mut OffsetTables, ends: &Ends, scope: &Scope<
     if !source.far.is_listing_due() {
         return;
     }
-    let (link, (_, to), mut behind) = (scope.link, scope.way, Vec::new());
-    for ((topic, at_source), queues) in queue_ends(scope) {
-        for full in source.readers(at_source) {
+    let (view, link, (from, to), mut behind) = (scope.view, scope.link, scope.way, BTreeMap::new());
+    for stream in view.streams_of_link(&link.spec.name) {
+        let (Some(member), is_read) = (&stream.link, stream.spec.source.instance == *from) else { continue };
+        let topic = if is_read { &stream.spec.source.topic } else { &stream.spec.target.topic };
+        for full in source.readers(topic) {
             let Some(group) = ends.source_names.own(full).filter(|group| scope.selects(group)) else { continue };
             // The link itself advances a group that consumes at the other end.
-            if link.homes.get(&GroupTopic { group, topic: topic.to_owned() }) == Some(to) {
-                continue;
+            let home = link.homes.get(&GroupTopic { group, topic: member.topic.clone() });
+            let Some(offsets) = source.groups.get(full).filter(|_| home != Some(to)) else { continue };
+            // One key serves all queues: this runs for each of them every few seconds.
+            let mut place = TopicQueue { topic: topic.clone(), queue: QueueId { broker: String::new(), queue: 0 } };
+            for (broker, queue, end) in queue_ends(view, stream, is_read) {
+                broker.clone_into(&mut place.queue.broker);
+                place.queue.queue = queue;
+                if let Some(offset) = offsets.get(&place).filter(|offset| **offset < end)
+                    && compared.contains(&place.digest())
+                {
+                    behind.insert((full.clone(), place.clone()), *offset);
+                }
             }
-            let offsets = queues.iter().filter_map(|(place, end)| {
-                let offset = *source.groups.get(full)?.get(place)?;
-                (offset < *end && compared.contains(&place.digest())).then(|| ((full.clone(), place.clone()), offset))
-            });
-            behind.extend(offsets);
         }
     }
-    source.far.follow(behind);
+    source.far.follow(Vec::from_iter(behind));
 }
 
-/// The ends of the source's queues as far as the link has seen them, by the link's name of each topic and its full one.
-fn queue_ends<'a>(
-    &Scope { view, link, way: (source, _), .. }: &Scope<'a>,
-) -> BTreeMap<(&'a str, &'a str), BTreeMap<TopicQueue, i64>> {
-    let mut topics = BTreeMap::<_, BTreeMap<_, _>>::new();
-    for stream in view.streams_of_link(&link.spec.name) {
-        let (Some(member), is_read) = (&stream.link, stream.spec.source.instance == *source) else { continue };
-        let topic = if is_read { &stream.spec.source.topic } else { &stream.spec.target.topic };
-        let ends = topics.entry((member.topic.as_str(), topic.as_str())).or_default();
-        for (id, partition) in view.partitions_of(stream.id) {
-            let Some(checkpoint) = &partition.checkpoint else { continue };
-            let (queue, end) = match is_read {
-                true => (partition.source(id).queue_id(), checkpoint.source_next),
-                false => (partition.target.clone(), checkpoint.target_next),
-            };
-            let known = ends.entry(TopicQueue { topic: topic.clone(), queue }).or_default();
-            *known = end.max(*known);
-        }
-    }
-    topics
+/// Broker, number and end of each queue that a stream reads, or of each that it writes, as far as it has seen them.
+fn queue_ends<'a>(view: &'a State, stream: &Stream, is_read: bool) -> impl Iterator<Item = (&'a str, u32, i64)> {
+    view.partitions_of(stream.id).filter_map(move |(id, partition)| {
+        let checkpoint = partition.checkpoint.as_ref()?;
+        Some(match is_read {
+            true => (partition.source_broker(id), id.source.queue, checkpoint.source_next),
+            false => (partition.target.broker.as_str(), partition.target.queue, checkpoint.target_next),
+        })
+    })
 }
 
 #[cfg(test)]
