@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, Write as _};
 
 use causeway_api::link::LinkView;
+use causeway_core::run_state::RunState;
 
 use crate::bus::BUS;
 use crate::ledger::Account;
@@ -178,9 +179,10 @@ fn region(live: &Live<'_>, place: Place) -> String {
 
 fn figures(link: &LinkView) -> String {
     let (figures, unknown) = (&link.figures, || "unknown".to_owned());
+    // Beside a standby, "ready" would promise a takeover.
+    let state = if link.condition.state == RunState::Ready { "starting" } else { link.condition.label() };
     format!(
-        "{}: rate {}, lag {}, RPO {}",
-        link.condition.label(),
+        "{state}: rate {}, lag {}, RPO {}",
         figures.copied_messages_per_second.map_or_else(unknown, |rate| format!("{rate:.0}/s")),
         figures.lag_messages.map_or_else(unknown, grouped),
         figures.rpo_seconds.map_or_else(unknown, |seconds| format!("{seconds:.1} s")),
