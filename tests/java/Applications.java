@@ -2,6 +2,7 @@ import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -29,7 +30,8 @@ import org.apache.rocketmq.remoting.exception.RemotingException;
  * </pre>
  *
  * <p>A stopped push consumer hangs. One that assigns keeps its offsets, as Flink's connector does. The option --journal
- * names a file with the lines "NAME NUMBER" for each message, "NAME.offset TOPIC/BROKER/QUEUE=OFFSET" and "NAME.ended 0".
+ * names a file with the lines "NAME NUMBER" for each message, "NAME.offset TOPIC/BROKER/QUEUE=OFFSET", "NAME.ended 0" and
+ * "failed WHY".
  */
 public final class Applications {
     private static final Set<String> STOPPED = ConcurrentHashMap.newKeySet();
@@ -64,6 +66,7 @@ public final class Applications {
             }
         } catch (Exception failed) {
             failed.printStackTrace();
+            journal.println("failed " + words[1] + ": " + failed + ", because of " + failed.getCause());
         }
     }
 
@@ -105,7 +108,7 @@ public final class Applications {
         Set<MessageQueue> assigned = ConcurrentHashMap.newKeySet();
         while (!STOPPED.contains(name)) {
             List<MessageQueue> found =
-                consumer.fetchMessageQueues(words[2]).stream().filter(queue -> !assigned.contains(queue)).toList();
+                discover(consumer, words[2]).stream().filter(queue -> !assigned.contains(queue)).toList();
             if (assigned.addAll(found)) {
                 consumer.assign(assigned);
                 consumer.pause(found);
@@ -127,6 +130,16 @@ public final class Applications {
         offsets.forEach((place, offset) -> journal.println(name + ".offset " + place + "=" + offset));
         consumer.shutdown();
         journal.println(name + ".ended 0");
+    }
+
+    /** Within a switchover, a node refuses a route when the client is to keep the one that it has. */
+    private static Collection<MessageQueue> discover(DefaultLitePullConsumer consumer, String topic) {
+        try {
+            return consumer.fetchMessageQueues(topic);
+        } catch (MQClientException refused) {
+            System.err.println("no discovery: " + refused.getCause());
+            return List.of();
+        }
     }
 
     /** A seek interrupts the pull of its queue. That can close the connection over which the next seek asks. */

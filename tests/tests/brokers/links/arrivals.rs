@@ -98,6 +98,7 @@ impl Program {
     fn wait(&self, what: &str, is_done: impl Fn() -> bool) {
         let began = Instant::now();
         while !is_done() {
+            assert_eq!(self.lines("failed"), [""; 0], "an application has ended");
             assert!(began.elapsed() < TIMEOUT, "waited in vain for {what}:\n{}", self.process.log_tail(30));
             sleep(Duration::from_millis(300));
         }
