@@ -49,7 +49,7 @@ const COPY_BY_BYTES: &str = "glibc.cpu.x86_rep_movsb_threshold=0x2000:glibc.cpu.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Kind {
     Requests,
-    /// Needs Valgrind, and a build with the test profile
+    /// Needs Valgrind, and CI's build
     Instructions,
 }
 

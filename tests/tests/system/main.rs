@@ -5,7 +5,6 @@ mod buses;
 mod chart;
 mod chores;
 mod console;
-mod counts;
 mod estate;
 mod eventbridge;
 mod grpc_streams;
