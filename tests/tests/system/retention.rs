@@ -113,8 +113,12 @@ fn cleaned_queues_continue_and_a_truncated_one_does_not() {
     source.wait_held(0..55);
     wait(&pair.node, LINK, "both ways", |link| link["figures"]["stream_states"]["running"] == 2);
     target.wait_committed("billing", 0);
-    target.commit("billing", 3);
-    source.wait_committed("billing", 53);
+    // A consumer repeats its commit every 5 s. The link sets back one that comes before it has seen its own 0.
+    becomes(&[Some(3), Some(53)], || {
+        target.commit("billing", 3);
+        sleep(Duration::from_secs(5));
+        [target.committed("billing"), source.committed("billing")]
+    });
     refill(&pair);
     assert_eq!([source.held(), target.held()], [0..55, 50..55].map(Vec::from_iter));
 
