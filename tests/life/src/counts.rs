@@ -99,7 +99,8 @@ fn count_instructions() -> [Count; 5] {
     let mut program = Command::new(std::env::current_exe().unwrap());
     program.arg("counted-work").env("GLIBC_TUNABLES", COPY_BY_BYTES);
     let spans = callgrind::run(&["--instr-atstart=no", "--collect-atstart=no", "--separate-callers1=*_mem*"], &program);
-    let difference = |name, more: &str, less: &str| Count::new(name, spans[more].clone()).minus(&spans[less]);
+    let difference =
+        |name, more: &str, less: &str| Count::new(name, spans[more].clone()).minus(&spans[less]).only(is_repeatable);
     [
         difference("instructions for a copied message", "messages", "few messages").per(MESSAGES),
         difference("bytes moved for a KiB of a copied body", "large messages", "few large messages")
@@ -112,11 +113,15 @@ fn count_instructions() -> [Count; 5] {
     ]
 }
 
-/// True for `memcpy` and `memmove`, named with their caller. A buffer that grows is left out: whether it moves depends
-/// on the allocator's free space, which differs from run to run.
+/// False for the copy of a buffer that grows: whether it moves depends on the allocator's free space, which differs from
+/// run to run.
+fn is_repeatable(function: &str) -> bool {
+    !(copies_bytes(function) && ["realloc", "reserve_inner"].iter().any(|caller| function.contains(caller)))
+}
+
+/// True for `memcpy` and `memmove`, which are named with their caller.
 fn copies_bytes(function: &str) -> bool {
-    let names = |parts: [&str; 2]| parts.iter().any(|part| function.contains(part));
-    names(["__memcpy", "__memmove"]) && !names(["realloc", "reserve_inner"])
+    function.contains("__memcpy") || function.contains("__memmove")
 }
 
 /// The work that [`count_instructions`] runs under Valgrind: one node, in the region of both instances. It verifies
