@@ -390,29 +390,6 @@ impl Client {
         }
     }
 
-    /// Asks the name servers in turn until one answers with success. If none does, a refusal takes precedence over a
-    /// connection error.
-    pub(crate) async fn ask_name_servers(&self, code: i32, fields: Fields) -> Result<(Arc<str>, Frame), Error> {
-        let mut failure: Option<Error> = None;
-        for address in self.inner.directory.name_servers() {
-            match self.ask_success(&address, code, fields.clone()).await {
-                Ok(answer) => {
-                    self.inner.directory.answered(&address);
-                    return Ok((address, answer));
-                }
-                Err(error) => {
-                    if error.is_connection() {
-                        self.inner.directory.rest(&address);
-                    }
-                    if failure.as_ref().is_none_or(|known| known.class().is_none()) {
-                        failure = Some(error);
-                    }
-                }
-            }
-        }
-        Err(failure.unwrap_or_else(|| Error::Settings("no name server given".to_owned())))
-    }
-
     /// Address of the master that holds a queue.
     pub(crate) async fn master_of(&self, queue: &Queue) -> Result<Arc<str>, Error> {
         let route = self.route(&queue.topic).await?;

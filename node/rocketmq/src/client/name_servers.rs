@@ -4,6 +4,7 @@
 //! registration keeps old queue counts for good (`RouteInfoManager.isTopicConfigChanged`). So a broker or topic exists
 //! if any of them lists it, and the broker decides where they differ.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,9 @@ use crate::sessions::Purpose;
 use crate::wire::code::request::{GET_BROKER_CLUSTER_INFO, GET_ROUTEINFO_BY_TOPIC};
 use crate::wire::code::response::{SUCCESS, TOPIC_NOT_EXIST};
 use crate::wire::frame::{Fields, Frame};
+
+/// Time after which the next server is asked. Callers would give up before a silent one has timed out.
+const FIRST_TURN: Duration = Duration::from_secs(2);
 
 /// Time that further servers get, beyond the time that the first one took.
 const GRACE: Duration = Duration::from_millis(750);
@@ -97,6 +101,38 @@ impl Client {
         // Boxed, because every request that needs a route contains this future.
         let Ok(Ok(Some(real))) = timeout(GRACE, Box::pin(self.settings_on(master, topic))).await else { return false };
         (real.read_queues, real.write_queues, real.permission) == queues(entry)
+    }
+
+    /// Asks the name servers in turn until one answers with success. One that is slow gets its full time only after the
+    /// others have failed. If none succeeds, a refusal takes precedence over a connection error.
+    pub(crate) async fn ask_name_servers(&self, code: i32, fields: Fields) -> Result<Answer, Error> {
+        let (directory, mut failure) = (&self.inner.directory, None::<Error>);
+        let mut turns = VecDeque::from(directory.name_servers());
+        let mut first_turns = turns.len();
+        while let Some(address) = turns.pop_front() {
+            let limit = if first_turns > 0 && !turns.is_empty() { FIRST_TURN } else { Duration::MAX };
+            first_turns = first_turns.saturating_sub(1);
+            let Ok(answered) = timeout(limit, self.ask_success(&address, code, fields.clone())).await else {
+                directory.rest(&address);
+                turns.push_back(address);
+                continue;
+            };
+            match answered {
+                Ok(answer) => {
+                    directory.answered(&address);
+                    return Ok((address, answer));
+                }
+                Err(error) => {
+                    if error.is_connection() {
+                        directory.rest(&address);
+                    }
+                    if failure.as_ref().is_none_or(|known| known.class().is_none()) {
+                        failure = Some(error);
+                    }
+                }
+            }
+        }
+        Err(failure.unwrap_or_else(|| Error::Settings("no name server given".to_owned())))
     }
 
     /// The answer of [`Self::ask_name_servers`], and those of the others that succeed soon after. Proxies name

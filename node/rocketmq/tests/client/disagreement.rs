@@ -50,6 +50,16 @@ async fn a_silent_name_server_is_not_waited_for_again_at_once() {
 }
 
 #[tokio::test]
+async fn the_next_name_server_is_asked_before_a_silent_one_times_out() {
+    let (stubs, _) = pair().await;
+    stubs[0].fault(GET_ROUTEINFO_BY_TOPIC, Fault::Silence);
+    let settings = ClientSettings::new(stubs.iter().map(Stub::address).collect());
+    let client = Client::new(ClientSettings { request_timeout: Duration::from_secs(120), ..settings }).unwrap();
+    let route = tokio::time::timeout(Duration::from_secs(60), client.refresh_route("orders")).await;
+    assert_eq!(route.unwrap().unwrap().brokers.len(), 1);
+}
+
+#[tokio::test]
 async fn a_broker_that_fails_at_its_runtime_figures_is_alive_and_is_left_alone() {
     for fault in [Fault::Answer(SYSTEM_ERROR, "java.lang.NullPointerException".to_owned()), Fault::Silence] {
         let ([broker, _other], client) = pair().await;
