@@ -30,7 +30,7 @@ const WEAK: [(&str, &str); 3] = [(": ", "："), (". ", "。"), (", ", "，")];
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     constants: HashMap<String, String>,
-    /// Those with the most letters first.
+    /// Those with the most letters first, then with the most punctuation.
     templates: Vec<Template>,
     cache: Mutex<HashMap<String, String>>,
 }
@@ -59,7 +59,7 @@ impl Catalog {
                 }
             }
         }
-        catalog.templates.sort_by_key(|template| Reverse(template.letters));
+        catalog.templates.sort_by_key(|template| Reverse((template.letters, template.punctuation)));
         catalog
     }
 
@@ -231,6 +231,8 @@ mod tests {
             "write {{\"offset\": {}}} there": "请写 {{\"offset\": {1}}}",
             "SELECT {} FROM t": null,
             "led by {}{}": "Leader 为 {1}{2}",
+            "{} takes over from {}": "从 {2} 切换到 {1}",
+            "{} takes over from {}, {}": "从 {2} 切换到 {1}，有 {3}",
             "in term {}": "，任期 {1}",
             ", so nothing runs": "，因此没有运行",
             "STATE": "状态",
@@ -249,6 +251,7 @@ mod tests {
             ("write {\"offset\": 7} there", "请写 {\"offset\": 7}"),
             ("led by node-1 in term 2", "Leader 为 node-1，任期 2"),
             ("it is not started, so nothing runs", "尚未启动，因此没有运行"),
+            ("west takes over from east, 3 queues", "从 east 切换到 west，有 3 个队列"),
             ("2 queues of 3 queues", "3 个队列中的 2 个队列"),
         ] {
             assert_eq!(translated(english), chinese);

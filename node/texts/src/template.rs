@@ -18,6 +18,8 @@ pub(crate) struct Template {
     translation: Vec<Part>,
     /// Number of letters in the pieces. A match with more of them is less likely to be an accident.
     pub(crate) letters: usize,
+    /// Number of punctuation marks in them.
+    pub(crate) punctuation: usize,
     /// The format string has quotes of its own.
     pub(crate) has_quotes: bool,
 }
@@ -40,11 +42,14 @@ impl Template {
             }
         }
         pieces.push(piece);
-        let letters = pieces.iter().flat_map(|piece| piece.bytes()).filter(u8::is_ascii_alphabetic).count();
+        let count =
+            |is_counted: fn(&u8) -> bool| pieces.iter().flat_map(|piece| piece.bytes()).filter(is_counted).count();
+        let [letters, punctuation] = [u8::is_ascii_alphabetic, u8::is_ascii_punctuation].map(count);
         Self {
             pieces,
             translation: parts(translation),
             letters,
+            punctuation,
             has_quotes: english.contains('"') || !quoted(english).is_empty(),
         }
     }
