@@ -284,7 +284,10 @@ fn advice(finding: &Finding, facts: &Facts<'_>, question: Question) -> Option<St
     Some(match finding {
         PrimaryBrokersAway(away, _) => start_or_retire(from, away.first()?),
         NameServersSilent(_) => {
-            format!("start them, or list only the others: causeway instance update {from} --name-server HOST:PORT")
+            format!(
+                "start them; if they are gone for good, remove them at the brokers, and list only the others: \
+                 causeway instance update {from} --name-server HOST:PORT"
+            )
         }
         StandbyBrokersAway(away) => start_or_retire(to, away.first()?),
         PrimaryAway(_) | RuleWaits(_) => format!("if {from} is lost: causeway link failover {name} --to {to}"),
