@@ -113,8 +113,8 @@ fn count_instructions() -> [Count; 5] {
     ]
 }
 
-/// False for the copy of a buffer that grows: whether it moves depends on the allocator's free space, which differs from
-/// run to run.
+/// False for the copy of a buffer that grows: whether it moves depends on the allocator's free space, which differs
+/// from run to run.
 fn is_repeatable(function: &str) -> bool {
     !(copies_bytes(function) && ["realloc", "reserve_inner"].iter().any(|caller| function.contains(caller)))
 }
